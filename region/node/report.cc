@@ -349,6 +349,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"leaving", is_leaving},
       {"catching_up", is_catching_up},
       {"cluster_port", state.host.slot_map ? state.host.slot_map->members.front().address.text() : ""},
+      {"cross_slot_clients", state.host.cross_slot_clients()},
       {"epochs_held", coordinated},
       {"partitions", held},
       // These fields describe the file from `atoll topology apply`, and the partitions that move to its ring.

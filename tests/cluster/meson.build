@@ -234,6 +234,8 @@ foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactio
     timeout: 600)
 endforeach
 
+test('cluster default database', python, args: [files('default_database_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster applications, snippets of the manual', python, args: [files('applications_test.py'), 'Manual'], suite: 'cluster')
 test('cluster applications', python, args: [files('applications_test.py'), '--long'], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)

@@ -55,6 +55,8 @@ struct Host {
   std::function<bool()> start_file_has_one_node = [] { return false; };
   // Returns what is wrong with the node's TLS certificate, or an empty string.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
+  // Describes the Redis clients that have lately got CROSSSLOT.
+  std::function<std::vector<std::string>()> cross_slot_clients = [] { return std::vector<std::string>(); };
   // Names the regions that run as a separate cluster, because one side has declared the other dead.
   std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
   // These return the JSON that ClusterReports passes on: the node's status, and the node's copy of a key.

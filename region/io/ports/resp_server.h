@@ -101,6 +101,9 @@ class RespServer {
     return slowed_.empty() ? next : std::min(next, slowed_.begin()->first);
   }
   resp::NodeFigures figures() const;
+  std::vector<std::string> cross_slot_clients() const {
+    return node_.statistics->cross_slot.recent_clients(now_);
+  }
   // Adopts the N, R and W of the node's region.
   void adopt(const topology::Region& region);
   // Lets clients open TLS connections on this port.

@@ -328,6 +328,7 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
   const size_t before = replies_.output().size();
   if (conversation != nullptr) {
     resume(slot, part, std::move(response));
+    note_cross_slot();
     if (conversation->awaits_turn) {
       ++awaiting_turn_;
       return;
@@ -419,7 +420,6 @@ void Pipeline::finish_slots() {
   replies_.recount();
 }
 
-// Rejects a command that can be neither run nor queued. Inside MULTI, this also makes EXEC fail.
 void Pipeline::reply_error(const Failure& error) {
   Slot slot;
   node_.statistics->leave();
@@ -554,6 +554,7 @@ void Pipeline::end_execution() {
 void Pipeline::end_transaction() {
   lone_.reset();
   timer_.end_transaction(session_);
+  note_cross_slot();
   if (replies_.held.is_active()) {
     replies_.held.end_reply(false, replies_.output());
     replies_.recount();

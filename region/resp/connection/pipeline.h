@@ -41,6 +41,7 @@ class Pipeline {
   void refuse(const Failure& error) {
     if (session_.queued) session_.queued->refuse();
     reply_error(error);
+    note_cross_slot();
   }
   // Makes the pipeline's later queue entries fail. The write's error has to be the next reply.
   void note_refused_write(const Command& write, Errc code) {
@@ -158,6 +159,7 @@ class Pipeline {
   }
   uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
   bool refuse_after_failure(const Command& command);
+  void note_cross_slot() { node_.statistics->cross_slot.note_client(session_, node_); }
   void refuse_for_memory(const Command& command);
   void reply_from_read_ahead(const Command& command, const std::vector<BytesView>& words);
   void begin_execution(const Command& exec, std::vector<Asked>& asked);

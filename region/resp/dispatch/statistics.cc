@@ -36,6 +36,10 @@ void Statistics::fail(BytesView text) {
   if (current_ != kNone) ++commands_[current_].failed;
   const BytesView head = text.substr(0, kErrorCodeBytesMax + 1);
   const BytesView word = head.substr(0, head.find(' '));
+  // The error of a discarded transaction ends with its cause.
+  const BytesView cause =
+      word == "EXECABORT" ? text.substr(std::min(text.find(": "), text.size() - 2) + 2) : head;
+  if (decode_error(cause).code == ErrorCode::cross_slot) cross_slot.note_error();
   auto counted = errors_.find(word);
   if (counted == errors_.end()) {
     const bool of_script = current_ != kNone && (all_commands()[current_].flags & Command::kScript) != 0;

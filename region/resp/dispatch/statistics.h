@@ -10,6 +10,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/time.h"
+#include "region/resp/dispatch/cross_slot_log.h"
 
 namespace atolldb::resp {
 
@@ -75,6 +76,7 @@ class Statistics {
   // The port shares these counts with the node's scripts and transactions.
   std::shared_ptr<Lookups> lookups = std::make_shared<Lookups>();
   uint64_t commands_before_reset = 0;  // INFO subtracts this number from a total that must never fall.
+  CrossSlotLog cross_slot;
 
  private:
   static constexpr uint16_t kNone = UINT16_MAX;

@@ -71,6 +71,8 @@ Lines find_fold_obstacles(const Reports& nodes);
 // Names the nodes at which writes have lately failed to get the regions that they require.
 Lines find_failed_waits(const Reports& nodes);
 Lines find_overloaded(const Reports& nodes);
+// Names the clients that have lately got CROSSSLOT, and the remedy.
+Lines find_cross_slot_clients(const Placement& placement, const Reports& nodes);
 // Names the nodes that have returned, and still lack writes of their region.
 Lines find_catching_up(const Reports& nodes);
 // Names the nodes that have lately dropped or missed published messages.

@@ -70,6 +70,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
       "Spread the clients over all nodes, send less, or add nodes.");
   add(Severity::warning, find_weak_writes(nodes));
   add(Severity::warning, find_races(nodes));
+  add(Severity::warning, find_cross_slot_clients(topology.placement, nodes));
 
   add(Severity::warning, find_lagging(nodes), kWatchLag);
   add(Severity::warning, find_failed_waits(nodes), "Bring the other regions back, or require fewer regions.");

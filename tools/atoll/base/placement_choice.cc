@@ -1,6 +1,7 @@
 #include "tools/atoll/base/placement_choice.h"
 
 #include <CLI/CLI.hpp>
+#include <bit>
 #include <charconv>
 #include <optional>
 
@@ -35,6 +36,18 @@ std::optional<uint16_t> parse_database_list(std::string_view text) {
 }
 
 }  // namespace
+
+std::string advice_on_databases(const Placement& placement, const std::string& address, bool has_tls) {
+  if (placement.whole_databases == 0)
+    return "  A program written for one Redis server may need a cluster that was created with --whole.\n";
+  std::string text = std::string("  URL for a program written for one Redis server: ") +
+                     (has_tls ? "rediss://" : "redis://") + address + "/" +
+                     std::to_string(std::countr_zero(placement.whole_databases)) + "\n";
+  if (placement.is_whole(0)) return text;
+  return text +
+         "    Database 0 is spread over all nodes, so its scripts need hash tags. If a program can use\n"
+         "    only database 0, create the cluster with --whole 0-15.\n";
+}
 
 void PlacementChoice::add_options(CLI::App& command) {
   command.add_option("--placement", placement,

@@ -17,6 +17,9 @@ namespace atolldb::tools {
 inline constexpr Placement kPlacementOfNewClusters{{}, 256, true, kUsualWholeDatabases};
 inline constexpr Placement kPlacementOfStretchedClusters{{}, 16, true, UINT16_MAX};
 
+// Returns indented lines that give the URL for a program that was written for one Redis server.
+std::string advice_on_databases(const Placement& placement, const std::string& address, bool has_tls);
+
 // An empty text or a 0 means that the option was not given.
 struct PlacementChoice {
   std::string placement, whole;

@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "tools/atoll/base/command.h"
+#include "tools/atoll/base/placement_choice.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/base/words.h"
@@ -153,6 +154,9 @@ std::string next_steps(const DevCluster& cluster) {
     text += "  " + location + ": RESP 127.0.0.1:" + std::to_string(first->resp.port) + ", C++ clients " +
             first->client.endpoint() + "\n";
   }
+  text += advice_on_databases(cluster.topology().placement,
+                              "127.0.0.1:" + std::to_string(cluster.topology().nodes.front().resp.port),
+                              cluster.spec().secure);
   if (const auto at = announced_cluster_port(cluster.paths().settings(), cluster.topology().nodes.front()))
     text += "  cluster port: " + at->text() + "\n";
   if (cluster.spec().secure) {

@@ -41,6 +41,7 @@ int refuse(const std::string& message) { return report("node init", {Errc::refus
 int start(const InitOptions& options, const topology::Node& node) {
   if (options.no_start) {
     std::cout << "Made " << options.topology << " and the key of " << node.name << ".\n";
+    options.print_url(node);
     return 0;
   }
   if (const Status started = options.start(); !started) return report("node init", started.error());

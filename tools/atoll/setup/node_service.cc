@@ -11,6 +11,7 @@
 #include <iostream>
 #include <vector>
 
+#include "tools/atoll/base/placement_choice.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/whole_file.h"
@@ -136,6 +137,13 @@ void NodeService::stop() const {
   if (has_unit()) run_program({"systemctl", "disable", "--quiet", "--now", instance().unit(name)});
 }
 
+void NodeService::print_url(const topology::Node& node) const {
+  const auto settings = region::read_settings(files().settings());
+  if (const auto cluster = topology::load(topology))
+    std::cout << advice_on_databases(cluster->placement, node.resp.text(),
+                                     settings && !settings->tls.certificate.empty());
+}
+
 void NodeService::print_ports(const topology::Node& node) const {
   const auto settings = region::read_settings(files().settings());
   const bool has_users = settings && (settings->cluster_users || !settings->access_file.empty());
@@ -157,6 +165,7 @@ void NodeService::print_ports(const topology::Node& node) const {
              "atoll status" + (topology == kUsualInstance.topology_file() ? "" : " -t " + topology)});
   table.add({"other nodes", node.peer.text() + ", " + std::to_string(node.ring.port)});
   table.print(std::cout);
+  print_url(node);
   if (has_loopback_address(node) || has_users) return;
   std::cout
       << "Anyone who can reach these ports has full access until you add users: see atoll access --help\n";

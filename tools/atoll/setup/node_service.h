@@ -37,6 +37,7 @@ struct NodeService {
   Status start() const;
   // Stops and disables the unit, if there is one.
   void stop() const;
+  void print_url(const topology::Node& node) const;
   void print_ports(const topology::Node& node) const;
 
   std::string name = "node-1";

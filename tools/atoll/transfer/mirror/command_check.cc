@@ -117,4 +117,26 @@ void warn_of_commands(const backup::Arguments& arguments, RedisSource& source) {
                    "; --check-commands explains them");
 }
 
+void warn_of_spread_databases(const backup::Arguments& arguments, RedisSource& source,
+                              const Placement& placement) {
+  if (!source.layout().server_of_slot.empty())
+    return;  // The clients of a Redis Cluster already use hash tags.
+  const auto used = used_commands(source);
+  if (!used) return;
+  std::string names, databases;
+  for (const UsedCommand& one : *used)
+    if (const resp::Command* command = resp::find_command(one.name);
+        command != nullptr && command->has(resp::Command::kScript | resp::Command::kOneGroup))
+      names += (names.empty() ? "" : ", ") + one.name;
+  if (names.empty() || !source.ask_keyspace()) return;
+  for (const uint64_t database : source.databases())
+    if (database < kDatabases && !placement.is_whole(static_cast<uint8_t>(database)))
+      databases += (databases.empty() ? "" : ", ") + std::to_string(database);
+  if (databases.empty()) return;
+  arguments.warn(
+      "clients of " + source.name() + " run " + names + ", but this cluster spreads database " + databases +
+      " over its nodes. There, these commands fail with CROSSSLOT unless their keys share a hash tag. "
+      "A cluster that is created with --whole 0-15 has no such limit");
+}
+
 }  // namespace atolldb::tools::migration

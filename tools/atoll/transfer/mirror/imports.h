@@ -25,5 +25,9 @@ Status run_live_import(const backup::Arguments& arguments, const ImportOptions& 
 Status run_command_check(const backup::Arguments& arguments, RedisSource& source);
 // Warns of such commands in one line.
 void warn_of_commands(const backup::Arguments& arguments, RedisSource& source);
+// Warns if a standalone source runs commands that need one group of keys, and has keys for a database that
+// the cluster spreads over its nodes.
+void warn_of_spread_databases(const backup::Arguments& arguments, RedisSource& source,
+                              const Placement& placement);
 
 }  // namespace atolldb::tools::migration

@@ -291,6 +291,7 @@ Status run_live_import(const backup::Arguments& arguments, const ImportOptions& 
   warn_of_servers(arguments, *source);
   const auto cluster = arguments.connect();
   if (!cluster) return backup::unwritten(cluster.error());
+  warn_of_spread_databases(arguments, *source, cluster->topology().placement);
   LiveImport live(arguments, options, *source, *cluster);
   return options.follows ? live.follow() : live.copy_once();
 }

@@ -1,0 +1,51 @@
+#!/usr/bin/env python3
+"""A program that was written for one Redis server works in database 0, or its operator learns why it does not."""
+
+from cluster import SharedClusterTest, main
+from redis_server import RedisServer
+from resp_client import Client
+
+BOTH_KEYS = ("EVAL", "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2])", 2, "a", "b")
+
+
+class DefaultDatabase(SharedClusterTest):
+    nodes = 1
+
+    def test_a_limiter_passes_its_numbers_as_keys(self):
+        script = "return redis.call('INCR', KEYS[1]) > tonumber(KEYS[2]) and 1 or 0"
+        with Client(self.cluster.port("eu-1")) as client:
+            self.assertEqual([client.call("EVAL", script, 2, "sent", 2) for _ in range(4)], [0, 0, 1, 1])
+
+    def test_dev_up_gives_the_url(self):
+        self.assertRegex(self.cluster.dev("up").stdout, f"(?s)redis://127.0.0.1:{self.cluster.port('eu-1')}/1.*--whole")
+
+    def test_the_status_names_refused_clients(self):
+        self.assertNotIn("CROSSSLOT", self.cluster.atoll("status"))
+        cases = {"mover": [("RPOPLPUSH", "a", "b")], "script": [BOTH_KEYS],
+                 "sorter": [("RPUSH", "list", 1), ("SORT", "list", "BY", "weight*")],
+                 "transaction": [("MULTI",), ("INCR", "a"), BOTH_KEYS, ("EXEC",)]}
+        for name, commands in cases.items():
+            with Client(self.cluster.port("eu-1")) as client:
+                client.call("CLIENT", "SETNAME", name)
+                self.assertIn("CROSSSLOT", str([client.call(*words) for words in commands][-1]))
+                client.call("CLIENT", "SETNAME", "innocent")
+                self.assertEqual(client.call("EXISTS", "a", "b"), 0)
+        status = " ".join(self.cluster.atoll("status").split())
+        self.assertIn("for " + ", ".join(f"127.0.0.1 ({name}) in database 0" for name in cases), status)
+        self.assertRegex(status, "CROSSSLOT.*hash tag.*/1 in its URL")
+
+    def test_an_import_warns_of_scripts_and_moves(self):
+        with RedisServer() as server, Client(server.port) as client:
+            def warnings():
+                return self.cluster.run("import", server.url, "-t", self.cluster.topology).stderr
+
+            client.call("RPUSH", "jobs", 1)
+            self.assertNotIn("--whole", warnings())
+            client.call("EVAL", "redis.call('RPOPLPUSH', 'jobs', 'taken')", 0)
+            self.assertRegex(warnings(), "EVAL, RPOPLPUSH.*database 0.*--whole")
+            client.call("MOVE", "taken", 1)
+            self.assertNotIn("--whole", warnings())
+
+
+if __name__ == "__main__":
+    main()
