@@ -11,9 +11,9 @@ node_config_lib = static_library('node_config',
   'security/tls_stream.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [request_dep, services_dep, topology_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep])
+  dependencies: [request_dep, services_dep, resp_dep, topology_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep])
 node_config_dep = declare_dependency(link_with: node_config_lib, include_directories: root_inc,
-  dependencies: [request_dep, services_dep, topology_dep, openssl_dep, openssl_tls_dep])
+  dependencies: [request_dep, services_dep, resp_dep, topology_dep, openssl_dep, openssl_tls_dep])
 region_io_lib = static_library('region_io',
   'config/kept_topology.cc',
   'config/kept_users.cc',

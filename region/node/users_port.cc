@@ -7,6 +7,19 @@
 
 namespace atolldb::node {
 
+namespace {
+bool brings_command_rules(const region::Request& request) {
+  if (request.op == region::Op::merge_users) {
+    const auto users = region::UserSet::decode(request.value);
+    return users && users->has_entries_of(region::FactKind::commands);
+  }
+  const auto change = region::decode_user_change(request.value);
+  return change && std::ranges::any_of(change->added, [](const region::UserFact& fact) {
+           return fact.name.kind == region::FactKind::commands;
+         });
+}
+}  // namespace
+
 // Anybody may give an open cluster its first users. A node that is open only because it has lost its disk or
 // its settings must not allow that, since those users would spread to the protected nodes.
 Status UsersPort::check_founding() const {
@@ -63,6 +76,10 @@ void UsersPort::change(const region::ReplyTo& to, const region::Request& request
                                   "region " + node_.state().home().name +
                                       " is being added or removed; change the users in another region"
                                       " (`atoll access` takes --region)"));
+  if (!node_.state().compatibility.allows(region::Feature::command_rules) && brings_command_rules(request))
+    return reply(region::rejected(Errc::refused,
+                                  "rules on commands can be set once every node of all regions runs version "
+                                  "0.6; until then, use +@all with patterns such as %R~*"));
   replica_.handle_request(node_.state().now.monotonic, request, reply);
 }
 

@@ -54,6 +54,8 @@ struct ChannelRights {
 inline constexpr const char* kNoChannel =
     "this user has no permissions to access one of the channels used as arguments";
 
+inline constexpr size_t kCommandRulesBytesMax = 8192;  // A list that names every command fits.
+
 struct User {
   std::string name;
   std::vector<KeyPattern> write, read;  // whoever may write may read
@@ -69,6 +71,11 @@ struct User {
   bool disabled = false;  // None of the user's secrets authenticates.
   // The rules of ACL SETUSER that the rights above do not show, such as patterns without commands.
   std::string redis_rules = {};
+  // These ACL rules restrict the user's commands, unless they are empty
+  // (region/resp/dispatch/command_rules.h).
+  std::string commands = {};
+  // A running node caches which commands those rules allow with any arguments, by Command::number.
+  std::vector<bool> allowed_commands = {};
 
   const std::vector<KeyPattern>& may_publish() const { return channels ? channels->publish : write; }
   // The rights in effect, whether the file names them or not.

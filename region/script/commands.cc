@@ -6,6 +6,7 @@
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/command_rules.h"
 #include "region/resp/dispatch/command_run.h"
 #include "region/resp/dispatch/flushes.h"
 #include "region/resp/dispatch/key_scope.h"
@@ -72,6 +73,7 @@ Commands::Commands() {
 
 void Commands::begin(const Run& run) {
   now_ms_ = run.context.now_ms;
+  rules_ = pubsub::Grant::command_rules_of(run.script);
   const uint8_t first = region::arg::FirstDatabasePlusOne::of(run.script);
   session_.database = first == 0 ? run.script.key.database() : static_cast<uint8_t>((first - 1) % kDatabases);
 }
@@ -100,6 +102,10 @@ std::optional<resp::Failure> Commands::why_not(const Run& run, const std::vector
         resp::ErrorCode::not_offered,
         std::string("This Redis command is not allowed from script: '") + command->name + "'");
   if (auto fault = resp::subcommand_fault(*command, words)) return fault;
+  if (!rules_.empty())
+    if (const resp::Action action = resp::action_of(*command, words); !rules_allow(rules_, action))
+      return resp::Failure(resp::ErrorCode::no_permission,
+                           "this user has no permissions to run the '" + action.name() + "' command");
   if (run.read_only && (command->flags & (Command::kWrite | Command::kPublishes)) != 0)
     return "ERR Write commands are not allowed from read-only scripts.";
   if ((command->flags & Command::kPublishes) != 0 && !pubsub::Grant::of(run.script).allows(words[1]))

@@ -50,6 +50,7 @@ class Commands {
   resp::Node node_;
   resp::Session session_;
   const resp::Command* command_ = nullptr;  // the present command, or nullptr if its name is unknown
+  BytesView rules_;                         // the rules on the commands of the present run's user
   resp::RefusalCheck check_;
   uint64_t now_ms_ = 0;
   size_t command_bytes_ = 0;  // the size of the present command's arguments and responses

@@ -7,6 +7,7 @@
 
 #include "region/io/security/access_source.h"
 #include "region/resp/commands/acl_rules.h"
+#include "region/resp/dispatch/command_rules.h"
 #include "tests/access/fake_peers.h"
 
 namespace atolldb::region {
@@ -195,6 +196,28 @@ TEST_CASE("users: ACL SETUSER after other changes, it neither adds nor restores 
   User user = set(rules.users[0], {"+@all", "~c"});
   user.write.pop_back();
   CHECK(set(user, {"on"}).write == rules.users[0].write);
+}
+
+TEST_CASE("users: a reader gets a rule on commands, it keeps its other rights and gains none", "[access]") {
+  const std::vector<BytesView> words{"-keys", "~c"};
+  const User user = resp::with_acl_rules(one_user("read = [\"b\"]").users[0], words, password_secret).value();
+  CHECK(user.commands == "+@all -@write -publish -spublish -keys");
+  CHECK(user.write.empty());
+}
+
+TEST_CASE("users: two regions change the rules on commands, both restrictions hold", "[access]") {
+  const auto with = [](const std::string& rules) { return one_user("commands = \"+@all " + rules + "\""); };
+  UserSet here = UserSet::founded(with("-del"), 1), there = here;
+  here.apply(change_between(with("-del"), with("-keys")), 2);
+  there.apply(change_between(with("-del"), with("-@hash -del")), 3);
+  here.merge(UserSet::decode(there.encode()).value());
+  const std::string lists = here.rules().users.at(0).commands;
+  CHECK(resp::as_one_list(lists) == "+@all -keys -@hash -del");
+  for (const resp::Action action : resp::actions_named("@all"))
+    CHECK(rules_allow(lists, action) == rules_allow("+@all -keys -@hash -del", action));
+  here.apply(change_between(here.rules(), with("")), 2);
+  here.merge(there);
+  CHECK(here.rules().users.at(0).commands.empty());
 }
 
 AccessRules many_users(size_t count) {

@@ -102,8 +102,8 @@ class KeptUsersTest(ClusterTest):
         for rules in ("", "~a:* %R~b", ">one", "&c*", "+@all", "on"):
             self.assertEqual(admin.call("ACL", "SETUSER", "app", *rules.split()), "OK")
         line = f"user app on #{hashlib.sha256(b'one').hexdigest()} ~a:* %R~b resetchannels &c* +@all".encode()
-        for rules in ("-del", "-@dangerous", "-config", "+@admin", "-publish", "-@read", "%W~w", "~a?b", "&a*b",
-                      "nopass", "-@all +get", "+gett", "(+get)", "<hunter2", "hunter2", "#12", "", "+", "%",
+        for rules in ("-config|gett", "+@admin", "%W~w", "~a?b", "&a*b",
+                      "nopass", "+gett", "(+get)", "<hunter2", "hunter2", "#12", "", "+", "%",
                       "-@all +@read +select|1", "-@all +publish|c1", "-@all +@read +evalsha|abc"):
             reply = str(admin.call("ACL", "SETUSER", "app", "off", *rules.split(" ")))
             self.assertIn("Error in ACL SETUSER", reply, rules)

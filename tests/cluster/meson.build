@@ -234,6 +234,10 @@ foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactio
     timeout: 600)
 endforeach
 
+foreach suite, options : {'cluster': [], 'long': ['--long']}
+  test('cluster command rules, ' + suite, python, args: [files('command_rules_test.py')] + options,
+    env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 600)
+endforeach
 test('cluster default database', python, args: [files('default_database_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster applications, snippets of the manual', python, args: [files('applications_test.py'), 'Manual'], suite: 'cluster')

@@ -248,6 +248,9 @@ class From05(Upgrade, FollowerTest):
     def await_last_node(self, node):
         super().await_last_node(node)
         self.set_user(node, "<first")
+        for name in self.cluster.names():
+            with Client(self.cluster.port(name)) as client:
+                self.assertNotEqual(client.call("ACL", "SETUSER", "shop", "-flushall"), "OK")
         self.set_user("us-1", "<second >added")
 
     def check(self, programs):

@@ -134,6 +134,18 @@ TEST_CASE("script groups: a user has rights by prefix, each computed key is chec
   CHECK_FALSE(access->admit({}, claiming));
 }
 
+TEST_CASE("script groups: a user has rules on commands, no coordinator ignores them", "[region]") {
+  ScriptGroups at("1");
+  region::SecretNumbers numbers;
+  std::vector<region::User> users{
+      {.name = "default", .write = {{"", true}}, .secrets = {region::kNoSecret}, .commands = "+@all -del"}};
+  at.client.node().access = std::make_shared<region::Access>(std::move(users), true, "", numbers);
+  CHECK(at.eval("return call('INCR', 'a') + #ARGV", {"a"}) == ":1\r\n");
+  CHECK_THAT(at.eval("call('DEL', 'a')", {"a"}), StartsWith("-NOPERM "));
+  at.client.node().has_format_15 = [] { return false; };
+  CHECK_THAT(at.eval("return 1", {"a"}), StartsWith("-NOPERM "));
+}
+
 TEST_CASE("script groups: several keys are watched, only a change of one fails the transaction", "[region]") {
   ScriptGroups at("1");
   at.say({"SADD", "c", "member"});

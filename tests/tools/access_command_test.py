@@ -333,6 +333,17 @@ class Import(Access):
                                                  "secrets": ["password"], "publish": [], "subscribe": []})
         self.assertIn("has a user \"alice\" already", self.refused("import", "users.acl"))
 
+    def test_rules_on_commands_are_imported_and_replaced(self):
+        self.write("users.acl", "user app on >a ~* +get +json.get\n")
+        self.assertIn("+json.get was left out", self.done("import", "users.acl")[1])
+        self.assertEqual(self.users()["app"]["commands"], "-@all +get")
+        for rules, kept in (("-@all  +SET", "-@all +set"), ("+@all", None), ("+@all -keys", "+@all -keys")):
+            self.done("add", "app", "--commands", rules)
+            self.assertEqual(self.users()["app"].get("commands"), kept)
+        for rules in ("", "-keys", "+@all -kyes", "+@all -client|lst"):
+            self.assertIn("found --commands", self.refused("add", "app", "--commands", rules))
+        self.assertEqual(self.users()["app"]["secrets"], ["password"])
+
     def test_the_database_rules_of_valkey(self):
         self.write("users.acl", "user plain on >a ~a alldbs +@all\n")
         self.done("import", "users.acl")
@@ -341,8 +352,8 @@ class Import(Access):
             self.assertIn(f'found "{rule}", expected alldbs', self.refused("import", "users.acl"))
 
     def test_nothing_is_added_when_one_rule_has_no_counterpart(self):
-        self.write("users.acl", "user alice on >a ~a +@all\nuser bob on >b ~b +@all -del\n")
-        self.assertIn("users.acl:2: found \"-del\"", self.refused("import", "users.acl"))
+        self.write("users.acl", "user alice on >a ~a +@all\nuser bob on >b ~b +@all -dell\n")
+        self.assertIn("users.acl:2: found \"-dell\"", self.refused("import", "users.acl"))
 
 
 if __name__ == "__main__":

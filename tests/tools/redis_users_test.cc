@@ -44,7 +44,7 @@ TEST_CASE("redis users: names, passwords and prefixes, as ACL SAVE writes them",
       CHECK(everybody.secrets == Texts{"none"});
       CHECK(values_of(everybody, "read") == Texts{"*"});
       CHECK(everybody.write.empty());
-      REQUIRE(redis.remarks.size() == 2);
+      REQUIRE(redis.remarks.size() == 1);
       CHECK(redis.remarks[0].starts_with("alice: +@all allows everything with their keys, and nothing else"));
     }
 }
@@ -63,7 +63,7 @@ TEST_CASE("redis users: later rules take back earlier ones", "[tools]") {
 TEST_CASE("redis users: rules on channels, nobody gains a channel by its keys", "[tools]") {
   const RedisUsers redis = users_from(
       "user a on >s ~* resetchannels +@all\nuser b on >s ~b:* &old resetchannels &news &b:* &x?y +@all "
-      "-publish\n"
+      "-publish -spublish\n"
       "user c on >s ~* &* +@read +@write\nuser d on >s allchannels +@pubsub\nuser e on >s ~* &* +@all");
   const auto channels = [&](size_t user) {
     return std::pair(values_of(redis.users.at(user), "publish"),
@@ -82,17 +82,16 @@ TEST_CASE("redis users: what differs from Redis is said", "[tools]") {
       "user a off nopass ~* +@all\nuser b >secret ~* +@all\nuser c on >secret\nuser d on >s %W~log:* +@all\n"
       "user e on >s ~log:* +@write\nuser f on ~x +@read");
   REQUIRE(redis.users.size() == 4);  // a and b are off
-  REQUIRE(redis.remarks.size() == 8);
-  CHECK(Texts(redis.remarks.begin(), redis.remarks.end() - 2) ==
+  REQUIRE(redis.remarks.size() == 6);
+  CHECK(Texts(redis.remarks.begin(), redis.remarks.end() - 1) ==
         Texts{"a: is off, and was left out", "b: is off, and was left out",
               "c: may authenticate, but has permission for no key",
               "d: may read what it may write, unlike in Redis",
-              "e: may read what it may write, unlike in Redis",
               "f: has no password, so nobody can authenticate; `atoll access add` makes one"});
-  CHECK(redis.remarks[6].starts_with("d: +@all allows everything with their keys, and nothing else"));
+  CHECK(redis.remarks[5].starts_with("d: +@all allows everything with their keys, and nothing else"));
 }
 
-TEST_CASE("redis users: rules that grant no more than Atoll does are accepted", "[tools]") {
+TEST_CASE("redis users: rules on commands are kept", "[tools]") {
   const RedisUsers redis = users_from(
       "user a on >s ~a:* +@read +@connection +select|1 +ping +client|setname -@admin\n"
       "user b on >s ~* +@read +@write +get -@dangerous\nuser c on >s ~c:* +@all -@write -flushall");
@@ -100,11 +99,10 @@ TEST_CASE("redis users: rules that grant no more than Atoll does are accepted", 
   CHECK(values_of(redis.users[0], "read") == Texts{"a:*"});
   CHECK(values_of(redis.users[1], "write") == Texts{"*"});
   CHECK(redis.users[2].write.empty());
-  REQUIRE(redis.remarks.size() == 3);
-  CHECK_THAT(redis.remarks[2], Catch::StartsWith("b: may use their keys in all databases"));
-  CHECK_THAT(redis.remarks[0],
-             Catch::StartsWith("b: -@dangerous has no effect") && Catch::Contains("and FLUSHALL"));
-  CHECK_THAT(redis.remarks[1], Catch::Contains("but not FLUSHALL"));
+  CHECK(redis.remarks.empty());
+  CHECK(redis.users[0].commands == "-@all +@read +@connection -@admin");
+  CHECK(redis.users[1].commands == "-@all +@read +@write -@dangerous");
+  CHECK(redis.users[2].commands == "+@all -@write -flushall");
 }
 
 TEST_CASE("redis users: rules without counterpart are refused by line, and passwords not repeated",
@@ -115,9 +113,8 @@ TEST_CASE("redis users: rules without counterpart are refused by line, and passw
     INFO(line << " -> " << message);
     CHECK(message.starts_with("users.acl:2: found " + expected));
   };
-  refuses("user b on ~b:* +@all -del", "\"-del\", expected +@all, +@read or +@write");
+  refuses("user b on ~b:* +@all -dell", "\"-dell\", expected + or - and the name of a command");
   refuses("user app:web on", "the name \"app:web\", expected one without a colon");
-  refuses("user b on ~b:* +get", "\"+get\"");
   for (const std::string rule : {"+select|1", "+evalsha|abc", "+publish|news", "+subscribe|news"})
     refuses("user b on ~* &* +@read " + rule, "\"" + rule + "\", expected a rule without a first argument");
   refuses("user b on ~a:*:b +@all", "\"~a:*:b\"");

@@ -59,6 +59,7 @@ enum class Feature : uint8_t {
   // Nodes refuse a topology from a command that would drop the settings of the change feed (rule 22).
   checked_proposals = 15,
   inviters = 15,       // An invitation names the key that has made it (rule 62).
+  command_rules = 15,  // Users have ACL rules on commands (rule 61).
   list_versions = 15,  // Reads show one of the lists that regions have written whole (rule 68).
   agreed_time = 15,    // Nodes report and log the agreed time and its lead (rule 67).
   sibling_basis = 15,  // A sibling names the increments or the TTL on which it builds (rules 54 and 69).

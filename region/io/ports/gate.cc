@@ -6,6 +6,7 @@
 #include "region/io/ports/resp_server.h"
 #include "region/request/node_report.h"
 #include "region/request/request_transaction.h"
+#include "region/resp/dispatch/operation_rules.h"
 #include "region/services/diagnosis/races.h"
 
 namespace atolldb::region {
@@ -79,8 +80,13 @@ void Gate::audit_program(ClientServer::Accepted& accepted) {
 
 Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   const Op op = accepted.request.op;
-  const bool operates = !access_->is_open() && need_of(accepted.request) == Need::operate;
-  const Status comes = may_come(now, accepted);
+  bool operates = false;
+  Status comes = may_come(now, accepted);
+  if (!access_->is_open()) {
+    operates = need_of(accepted.request) == Need::operate;
+    if (!RespServer::is_own(accepted.client) && comes)
+      comes = resp::check_command_rules(*access_, accepted.who, accepted.request);
+  }
   auto admitted = comes ? access_->admit(accepted.who, accepted.request) : Result<Admitted>(comes.error());
   if (has_trait(op, op_table::kAudited) && admitted && auditor_)
     if (const Status begun = auditor_->begin(now, *access_, accepted, actor_of(accepted)); !begun)

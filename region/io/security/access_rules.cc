@@ -11,6 +11,7 @@
 #include <span>
 
 #include "crdt/base/printable.h"
+#include "region/resp/dispatch/command_rules.h"
 #include "topology/section.h"
 
 namespace atolldb::region {
@@ -77,7 +78,7 @@ void read_secrets(const Section& section, User& user) {
 
 User read_user(Section section) {
   section.allow({"name", "write", "read", "publish", "subscribe", "may", "secrets", "requests_per_second_max",
-                 "bytes_per_second_max", "connections_max", "regions", "disabled"});
+                 "bytes_per_second_max", "connections_max", "regions", "disabled", "commands"});
   User user;
   constexpr std::string_view kName = "a name without blanks and colons, of at most 128 characters";
   user.name = section.required_text("name", kName);
@@ -93,6 +94,11 @@ User read_user(Section section) {
         std::ranges::find_if(kUserRights, [&](const UserRight& one) { return name == one.name; });
     if (right == kUserRights.end()) section.fail_value("may", kMay);
     user.*right->member = true;
+  }
+  if (section.find("commands") != nullptr) {
+    auto rules = resp::parse_command_rules(section.required_text("commands", "ACL rules in one string"));
+    if (!rules) section.fail_value("commands", rules.error().message);
+    user.commands = *std::move(rules);
   }
   user.disabled = section.flag("disabled").value_or(false);
   read_secrets(section, user);

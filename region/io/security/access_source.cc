@@ -9,6 +9,7 @@
 
 #include "crdt/base/printable.h"
 #include "region/io/log/log_line.h"
+#include "region/resp/dispatch/command_rules.h"
 #include "storage/files/posix_files.h"
 #include "topology/document.h"
 
@@ -19,6 +20,16 @@ namespace {
 std::string digest_of_users_in(const std::string& text) {
   const auto rules = parse_access(text, "");
   return access_digest(rules ? encode_users(*rules) : text);
+}
+
+void cache_allowed_commands(std::vector<User>& users) {
+  std::map<BytesView, std::vector<bool>> by_rules;
+  for (User& user : users) {
+    if (user.commands.empty()) continue;
+    std::vector<bool>& allowed = by_rules[user.commands];
+    if (allowed.empty()) allowed = resp::wholly_allowed_commands(user.commands);
+    user.allowed_commands = allowed;
+  }
 }
 
 }  // namespace
@@ -201,6 +212,7 @@ void AccessSource::replace_users(const Access& before, const std::vector<User>& 
       std::erase_if(user.secrets,
                     [](const auto& one) { return one != kNoSecret && !one.starts_with(kCurveSecret); });
   allowances_.assign(added);
+  cache_allowed_commands(added);
   const bool far_plain = source_ == UsersSource::cluster ? set_.takes_far_plain() : rules_.far_plain;
   latest_ = std::make_shared<Access>(before, names, std::move(added), far_plain, digest_, numbers_);
   add_roots(now_s);
@@ -224,6 +236,7 @@ void AccessSource::add_roots(int64_t now_s) {
       root.write = anonymous.write;
       root.read = anonymous.read;
       root.channels = anonymous.channels;
+      root.commands = anonymous.commands;
       root.regions = anonymous.regions;
     }
     latest_ = std::make_shared<Access>(*latest_, std::set<std::string_view>(), std::vector(roots),

@@ -190,9 +190,9 @@ constexpr Subcommand kOfCluster[] = {{"info", 2, "", cluster_info},
                                      {"myid", 2, "", cluster_myid},
                                      {"myshardid", 2, "", cluster_myid},
                                      {"nodes", 2, "", unless_down<cluster_nodes>, kShowsSlots},
-                                     {"replicas", 3, "<node-id>", cluster_replicas},
+                                     {"replicas", 3, "<node-id>", cluster_replicas, kAdmin},
                                      {"shards", 2, "", unless_down<cluster_shards>, kShowsSlots},
-                                     {"slaves", 3, "<node-id>", cluster_replicas},
+                                     {"slaves", 3, "<node-id>", cluster_replicas, kAdmin},
                                      {"slots", 2, "", unless_down<cluster_slots>, kShowsSlots}};
 
 constexpr Command kClusterCommands[] = {

@@ -7,6 +7,7 @@
 
 #include "crdt/base/printable.h"
 #include "region/request/versioned.h"
+#include "region/resp/dispatch/command_rules.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
 
@@ -74,56 +75,6 @@ std::string take_secret(AclRules& rules, std::string_view rule, const PasswordHa
   return "";
 }
 
-void reset_commands(AclRules& rules, bool read, bool write, bool all) {
-  rules.read = read, rules.write = write, rules.all = all;
-  rules.publish = rules.subscribe = rules.selects = all;
-  rules.narrow = {};
-  rules.withheld.clear();
-}
-
-// Returns the flags of a command, or the flags by which a rule treats a whole category.
-uint64_t acl_flags_of(std::string_view name) {
-  if (name == "@pubsub") return kPublishes | kSubscribes;
-  if (name == "@dangerous") return kDangerous;
-  if (is_among(name, {"@connection", "@transaction", "@scripting"})) return kEveryUser;
-  const Command* command = find_command(name);
-  if (command == nullptr) return kNoFlags;
-  if (command->has(kUnsubscribes)) return kEveryUser;
-  // The rights to its keys already decide who may run a dangerous command that names keys.
-  return command->keys.empty() ? command->flags : command->flags & ~kDangerous;
-}
-
-// Applies a rule that allows or forbids a command or category. Returns "", or else what was expected.
-std::string take_commands(AclRules& rules, std::string_view word, std::string_view rule) {
-  const std::string_view name = rule.substr(1, rule.find('|') - 1);  // A subcommand counts as its command.
-  const auto has = [flags = acl_flags_of(name)](uint64_t any) { return (flags & any) != 0; };
-  const bool allows = rule.starts_with('+'), has_argument = rule.find('|') != std::string_view::npos;
-  const bool is_pubsub = has(kPublishes | kSubscribes);
-  const bool is_granted = is_pubsub ? (has(kPublishes) ? rules.publish : rules.subscribe)
-                                    : rules.all || (rules.selects && has(kSelects));
-  if (allows && !has_argument && (has(kSelects) || name == "@connection")) rules.selects = true;
-  if (has_argument && !(allows && is_granted) &&
-      (is_pubsub || rule[1] == '@' || (has(kEveryUser) && has(kSelects | kScript))))
-    return "a rule without a first argument: Atoll cannot confine a command to one database, script or "
-           "channel, so use patterns of keys (~) and channels (&)";
-  if (is_pubsub) {
-    if (has(kPublishes)) rules.publish = allows;
-    if (has(kSubscribes)) rules.subscribe = allows;
-  } else if (rule.substr(1) == "@read" || rule.substr(1) == "@write") {
-    (rule.substr(1) == "@read" ? rules.read : rules.write) = allows;
-    rules.all = rules.all && allows;
-  } else if (name == "@admin" || has_use(name, kAdministers) || (allows && has(kEveryUser))) {
-    return "";
-  } else if (allows) {
-    if (rules.narrow.empty()) rules.narrow = word;
-  } else if (has(kDangerous)) {
-    rules.withheld += (rules.withheld.empty() ? "" : " ") + printable(rule);
-  } else {
-    return kRightsAreToKeys;
-  }
-  return "";
-}
-
 constexpr uint8_t kAclRulesVersion = 1;
 constexpr size_t kAclRulesMax = 4096;
 
@@ -140,6 +91,25 @@ std::string rules_granting(Command::Flag right) {
   std::string rules;
   for (const std::string& name : commands_needing(right)) rules += (rules.empty() ? "+" : " +") + name;
   return rules;
+}
+
+bool allows_any_needing(BytesView list, Command::Flag right) {
+  return std::ranges::any_of(all_commands(), [&](const Command& command) {
+    return command.has(right) && !command.has(kUnsubscribes) && rules_allow(list, {&command});
+  });
+}
+
+// Denies the commands for which the user lacks the kind of right, so that an unrelated rule grants nothing.
+void deny_missing_rights(AclRules& rules) {
+  const auto deny = [&](const std::string& name) {
+    if (rules_allow_any(rules.commands, name)) rules.commands += " -" + name;
+  };
+  if (!rules.read) deny("@read");
+  if (!rules.write) deny("@write");
+  if (!rules.publish && !rules.subscribe && allows_any_needing(rules.commands, kPublishes)) deny("@pubsub");
+  for (const auto& [has, right] :
+       {std::pair(rules.publish, kPublishes), std::pair(rules.subscribe, kSubscribes)})
+    if (!has) std::ranges::for_each(commands_needing(right), deny);
 }
 
 std::set<Bytes> globs_of(const std::vector<KeyPattern>& patterns) {
@@ -179,10 +149,14 @@ AclRules permissions_of(const User& user) {
   const ChannelRights channels = user.channel_rights();
   for (const KeyPattern& keys : user.write) rules.patterns.push_back({keys, true, true});
   for (const KeyPattern& keys : user.read) rules.patterns.push_back({keys, true, false});
-  rules.read = !rules.patterns.empty();
-  rules.write = !user.write.empty();
-  rules.publish = !channels.publish.empty();
-  rules.subscribe = !channels.subscribe.empty();
+  if (!user.commands.empty()) {
+    rules.commands = user.commands;
+    derive_rights(rules);
+  }
+  rules.read |= !rules.patterns.empty();
+  rules.write |= !user.write.empty();
+  rules.publish |= !channels.publish.empty();
+  rules.subscribe |= !channels.subscribe.empty();
   for (const KeyPattern& names : channels.publish) rules.channels.push_back({names, !rules.subscribe, true});
   for (const KeyPattern& names : channels.subscribe) rules.channels.push_back({names, true, !rules.publish});
   join_repeated(rules.channels);
@@ -192,6 +166,8 @@ AclRules permissions_of(const User& user) {
 AclRules acl_rules_of(const User& user) {
   AclRules rules = permissions_of(user);
   rules.name = user.name;
+  rules.commands = as_one_list(user.commands);
+  deny_missing_rights(rules);
   rules.on = !user.disabled;
   rules.secrets = user.secrets;
   rules.no_password = std::erase(rules.secrets, kNoSecret) > 0;
@@ -208,32 +184,11 @@ std::string take_administration(User& user, std::string_view rule) {
   const Subcommand* action = names_action ? find_subcommand(acl_commands().front(), rule.substr(5)) : nullptr;
   if (rule == "+@admin" || (names_action && (action == nullptr || (action->flags & kEveryUser) == 0)))
     return "+acl, which allows managing users; `atoll access add --may` grants the other permissions";
-  if (!rule.starts_with('-') || rule == "-acl") return "";
-  return has_use(rule.substr(1), kShowsNode) || rule.find('|') != std::string_view::npos ? kRightsAreToKeys
-                                                                                         : "";
-}
-
-// Atoll has one right for the commands that publish, and one for those that subscribe.
-bool treats_alike(std::span<const BytesView> words, Command::Flag right, bool before) {
-  std::set<bool> outcomes;
-  for (const std::string& command : commands_needing(right)) {
-    bool is_allowed = before;
-    for (const BytesView word : words) {
-      const std::string rule = lower(word);
-      if (is_among(rule, {"allcommands", "nocommands", "reset"})) is_allowed = rule == "allcommands";
-      if ((rule[0] == '+' || rule[0] == '-') && is_among(rule.substr(1), {"@all", "@pubsub", command}))
-        is_allowed = rule[0] == '+';
-    }
-    outcomes.insert(is_allowed);
-  }
-  return outcomes.size() == 1;
+  return "";
 }
 
 // Returns why the rules would mean something else in Atoll than in Redis, or "".
 std::string why_inexact(const AclRules& rules) {
-  if (!rules.narrow.empty() && !(rules.read && rules.write))
-    return "found " + shown_acl_rule(rules.narrow, 0) + ", expected " + kRightsAreToKeys;
-  if (!rules.withheld.empty()) return "found \"" + rules.withheld + "\", expected " + kRightsAreToKeys;
   if (!rules.other_channels.empty())
     return "found \"" + rules.other_channels +
            "\", expected a channel, or a channel prefix followed by one star";
@@ -244,8 +199,7 @@ std::string why_inexact(const AclRules& rules) {
       return other.read && (other.keys == pattern.keys ||
                             (other.keys.all_that_begin_so && other.keys.matches(pattern.keys.text)));
     };
-    if (pattern.write && rules.write &&
-        !(rules.read && (pattern.read || std::ranges::any_of(rules.patterns, is_read_by))))
+    if (pattern.write && rules.write && !pattern.read && std::ranges::none_of(rules.patterns, is_read_by))
       return "found the right to write \"" + printable(glob_of(pattern.keys)) +
              "\" without the right to read it, expected both: a user may read whatever it may write";
   }
@@ -262,15 +216,15 @@ std::string redis_glob_of(const KeyPattern& pattern) {
   return pattern.all_that_begin_so ? glob + "*" : glob;
 }
 
+// The rule +acl stands for the permission `users`, which +@all does not include.
 std::string command_rules_of(const AclRules& rules, const User& user) {
-  const bool has_all = rules.all && rules.publish && rules.subscribe;
-  std::string out = has_all ? "+@all" : "-@all";
-  if (!has_all && rules.read) append_rule(out, "+@read");
-  if (!has_all && rules.write) append_rule(out, "+@write");
-  if (!has_all && rules.publish) append_rule(out, rules.subscribe ? "+@pubsub" : rules_granting(kPublishes));
-  if (rules.subscribe && !rules.publish) append_rule(out, rules_granting(kSubscribes));
-  if (user.manages_users) append_rule(out, "+acl");
-  return out;
+  std::string out = rules.commands;
+  constexpr std::string_view kRule = " +acl";
+  const size_t at = (out + " ").find(" +acl ");
+  if (at != std::string::npos) return user.manages_users ? out : out.erase(at, kRule.size());
+  return user.manages_users && out.starts_with(kEveryCommand)
+             ? out.insert(BytesView(kEveryCommand).size(), kRule)
+             : out;
 }
 
 }  // namespace
@@ -303,15 +257,21 @@ std::string take_acl_rule(AclRules& rules, std::string_view word, const Password
     rules.channels.clear(), rules.other_channels.clear();
   else if (rule == "reset")
     rules = AclRules{rules.name};
-  else if (rule == "+@all" || rule == "allcommands")
-    reset_commands(rules, true, true, true);
-  else if (rule == "-@all" || rule == "nocommands")
-    reset_commands(rules, false, false, false);
+  else if (rule == "allcommands" || rule == "nocommands")
+    rules.commands = rule == "allcommands" ? kEveryCommand : kNoCommand;
   else if (rule.starts_with('+') || rule.starts_with('-'))
-    return take_commands(rules, word, rule);
+    return add_command_rule(rules.commands, rule);
   else
     return "a rule of Redis' ACL files that has a counterpart here";
   return "";
+}
+
+void derive_rights(AclRules& rules) {
+  rules.write = rules_allow_any(rules.commands, "@write");
+  rules.read = rules.write || rules_allow_any(rules.commands, "@read");
+  rules.all = rules.write && rules.commands.starts_with(kEveryCommand);
+  rules.publish = allows_any_needing(rules.commands, kPublishes);
+  rules.subscribe = allows_any_needing(rules.commands, kSubscribes);
 }
 
 std::string shown_acl_rule(std::string_view rule, size_t number) {
@@ -324,6 +284,7 @@ User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks) {
   user.name = rules.name;
   user.secrets = rules.secrets;
   if (rules.no_password) user.secrets = {kNoSecret};
+  if (rules.commands != kEveryCommand) user.commands = rules.commands;
   bool reads_more = false;
   for (const AclPattern& pattern : rules.patterns) {
     const bool read = pattern.read && rules.read, write = pattern.write && rules.write;
@@ -343,15 +304,6 @@ User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks) {
     remarks.push_back(user.name + ": " + rules.other_channels +
                       " was left out, because a pattern of channels may have only one star, at its end");
   if (reads_more) remarks.push_back(user.name + ": may read what it may write, unlike in Redis");
-  const auto is_every_key = [](const KeyPattern& keys) {
-    return keys.all_that_begin_so && keys.text.empty();
-  };
-  if (!rules.withheld.empty())
-    remarks.push_back(user.name + ": " + rules.withheld +
-                      " has no effect: the user may run KEYS, which lists its own keys, " +
-                      (std::ranges::any_of(user.write, is_every_key)
-                           ? "and FLUSHALL and FLUSHDB, because it may write every key"
-                           : "but not FLUSHALL or FLUSHDB"));
   if (user.write.empty() && user.read.empty() && channels == ChannelRights())
     remarks.push_back(user.name + ": may authenticate, but has permission for no key");
   if (user.secrets.empty())
@@ -371,20 +323,22 @@ Result<User> with_acl_rules(User user, std::span<const BytesView> words, const P
     if (!expected.empty())
       return {Errc::invalid, "found " + shown_acl_rule(words[i], i + 1) + ", expected " + expected};
   }
+  // A user without rules on commands gets none from a change of passwords or patterns.
+  const bool changes_commands =
+      rules.commands != before.commands || std::ranges::any_of(words, [](BytesView word) {
+        return equals(word, "reset") || word.starts_with('-');
+      });
+  if (changes_commands) derive_rights(rules);
   join_repeated(rules.patterns);
   join_repeated(rules.channels);
   if (std::string why = why_inexact(rules); !why.empty()) return {Errc::invalid, std::move(why)};
-  if (!treats_alike(words, kPublishes, before.publish) || !treats_alike(words, kSubscribes, before.subscribe))
-    return {Errc::invalid,
-            std::string("found a rule for a single pub/sub command, expected all or none of \"") +
-                rules_granting(kPublishes) + "\", and all or none of \"" + rules_granting(kSubscribes) +
-                "\""};
   const User wanted = translated(rules);
   user.disabled = !rules.on;
   user.secrets = rules.secrets;
   if (rules.no_password) user.secrets.emplace_back(kNoSecret);
   user.write = wanted.write;
   user.read = wanted.read;
+  if (changes_commands) user.commands = wanted.commands;
   if (key_and_channel_rights(user) != key_and_channel_rights(wanted)) user.channels = wanted.channel_rights();
   user.redis_rules.clear();
   if (Bytes kept = region::encode_versioned(kAclRulesVersion, rules);

@@ -26,13 +26,11 @@ struct AclRules {
   bool no_password = false;
   std::vector<std::string> secrets = {};
   std::vector<AclPattern> patterns = {}, channels = {};
-  bool read = false, write = false, all = false;  // +@read, +@write, +@all
+  std::string commands = "-@all";  // one list of rules (command_rules.h)
+  // The patterns give only those kinds of rights for which the user has some command.
+  bool read = false, write = false, all = false;
   bool publish = false, subscribe = false;
   std::string other_channels = {};  // the channel patterns that Atoll cannot express
-  // The first rule that allows single data commands. It is an error unless the user has +@read and +@write.
-  std::string_view narrow = {};
-  std::string withheld = {};  // the rules that forbid commands which Atoll cannot forbid individually
-  bool selects = false;       // Without SELECT, Redis confines the user to database 0.
   // These members are kept in User::redis_rules.
   void fields(auto& io) { io(patterns, channels, read, write, all, publish, subscribe); }
 };
@@ -40,11 +38,10 @@ struct AclRules {
 // Returns the secret that stands for a password.
 using PasswordHash = std::function<std::string(BytesView password)>;
 
-inline constexpr const char* kRightsAreToKeys =
-    "+@all, +@read or +@write: rights are to keys, not to single commands";
-
-// Applies one rule, which outlives `rules`. Returns "", or else a description of what was expected.
+// Applies one rule. Returns "", or else a description of what was expected.
 std::string take_acl_rule(AclRules& rules, std::string_view word, const PasswordHash& hash);
+// Sets the kinds of rights from the commands. Call this after the last rule.
+void derive_rights(AclRules& rules);
 // Names a rule in an error message. A rule that may be a password without its > is named only by its number.
 std::string shown_acl_rule(std::string_view rule, size_t number);
 // `remarks` gets a sentence wherever the user has other rights than in Redis, or none.

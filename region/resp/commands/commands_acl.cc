@@ -13,10 +13,21 @@
 namespace atolldb::resp {
 namespace {
 
-constexpr std::array<BytesView, 21> kAclCategories{
-    "keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
-    "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
-    "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"};
+// The handlers of these commands require a permission besides the rules, which ACL DRYRUN has to predict.
+constexpr std::pair<BytesView, region::Need> kFurtherNeeds[] = {
+    {"client|kill", region::Need::operate},      {"client|unblock", region::Need::all_write},
+    {"config|resetstat", region::Need::operate}, {"script|flush", region::Need::any_write},
+    {"slowlog|get", region::Need::status},       {"slowlog|len", region::Need::status},
+    {"slowlog|reset", region::Need::operate}};
+
+bool has_further_permission(const region::Access& access, Action action) {
+  for (const auto& [name, need] : kFurtherNeeds)
+    if (name == action.name()) return access.may({}, need);
+  if (action.name() == "config|set")
+    return access.may({}, region::Need::operate) || access.may({}, region::Need::all_write);
+  return action.command != find_command("acl") || !action.is_in("admin") ||
+         access.may({}, region::Need::users);
+}
 
 std::string shortened_word(BytesView word) {
   constexpr size_t kBytesShown = 128;
@@ -39,9 +50,8 @@ void list_category(Conversation& c) {
   const Bytes category = lower(c.words[2]);
   if (std::ranges::count(kAclCategories, category) == 0)
     return c.reply.error("ERR Unknown category '" + shortened_word(c.words[2]) + "'");
-  std::vector<BytesView> names;
-  for (const Command& command : all_commands())
-    if (std::ranges::count(categories_of(command), "@" + category) > 0) names.emplace_back(command.name);
+  std::vector<Bytes> names;
+  for (const Action action : actions_named("@" + category)) names.push_back(action.name());
   c.reply.strings(names);
 }
 
@@ -79,24 +89,22 @@ void write_acl_user(Writer& reply, const region::User* user) {
   }
 }
 
-// The commands with subcommands check further rights while they run, so their result cannot be predicted
-// here.
-void try_command(Conversation& c, const region::User* user) {
+void try_command(Conversation& c, Node node, const region::User* user) {
   if (user == nullptr) return c.reply.error("ERR User '" + shortened_word(c.words[2]) + "' not found");
   const std::vector<BytesView> words = words_after_user(c);
   const Command* command = find_command(words[0]);
   if (command == nullptr) return c.reply.error("ERR Command '" + shortened_word(words[0]) + "' not found");
   if (!takes(command->arity, words.size())) return c.reply.error(wrong_arity(command->name));
-  if (!command->subcommands.empty() && command->keys.empty())
-    return c.reply.error(
-        Failure(ErrorCode::not_offered,
-                std::string("ACL DRYRUN cannot check the subcommands of '") + command->name + "'"));
+  if (const auto fault = subcommand_fault(*command, words)) return c.reply.error(*fault);
   std::vector<region::User> alone{*user};
   alone.front().disabled = false;
   alone.front().secrets = {region::kNoSecret};
   region::SecretNumbers numbers;
-  const auto why = why_forbidden(region::Access(std::move(alone), true, "", numbers), {}, *command, words);
-  why ? c.reply.bulk(why->sentence()) : c.reply.ok();
+  node.access = std::make_shared<region::Access>(std::move(alone), true, "", numbers);
+  if (const auto why = why_forbidden(node, {}, *command, words)) return c.reply.bulk(why->sentence());
+  const Action action = action_of(*command, words);
+  if (has_further_permission(*node.access, action)) return c.reply.ok();
+  c.reply.bulk("this user has no permissions to run the '" + action.name() + "' command");
 }
 
 void show_users(Conversation& c, const Node& node, region::AccessRules rules, region::UsersSource source) {
@@ -106,17 +114,14 @@ void show_users(Conversation& c, const Node& node, region::AccessRules rules, re
         *with_acl_rules(region::User{region::kDefaultUser}, kEverything, node.hash_password));
   }
   if (equals(c.words[1], "getuser")) return write_acl_user(c.reply, find_acl_user(rules, c.words[2]));
-  if (equals(c.words[1], "dryrun")) return try_command(c, find_acl_user(rules, c.words[2]));
+  if (equals(c.words[1], "dryrun")) return try_command(c, node, find_acl_user(rules, c.words[2]));
   c.reply.array(rules.users.size());
   for (const region::User& user : rules.users)
     c.reply.bulk(equals(c.words[1], "list") ? acl_line_of(user) : user.name);
 }
 
 bool names_unknown_command(BytesView rule) {
-  if (!rule.starts_with('+') && !rule.starts_with('-')) return false;
-  const Bytes name = lower(rule.substr(1, rule.find('|') - 1));
-  if (name.starts_with('@')) return name != "@all" && std::ranges::count(kAclCategories, name.substr(1)) == 0;
-  return find_command(name) == nullptr && why_not_offered(name) == nullptr;
+  return rule.find_first_of("+-") == 0 && !is_known_command_rule(rule);
 }
 
 // These two functions change `rules`, or return the error for the client.
@@ -130,6 +135,7 @@ std::string set_acl_user(const Conversation& c, const Node& node, region::Access
     user = rules.users.emplace(user);
     user->name = c.words[2];
     user->disabled = true;
+    user->commands = kNoCommand;
     user->channels = region::ChannelRights();
   }
   auto changed = with_acl_rules(*user, words, node.hash_password);

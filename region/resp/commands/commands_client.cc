@@ -220,17 +220,18 @@ constexpr Subcommand kSubcommands[] = {
     {"setname", 3, "<name>", set_name},
     {"setinfo", 4, "lib-name|lib-ver <value>", set_info},
     {"info", 2, "", info},
-    {"unblock", -3, "<id> [timeout|error]", unblock, kAnywhere},
-    {"list", -2, "[TYPE normal|pubsub] | [ID <id> ...]", list_clients, kAnywhere},
-    {"kill", -3, "<address> | ID|ADDR|LADDR|USER|TYPE|MAXAGE|SKIPME <value> ...", kill_clients, kAnywhere},
+    {"unblock", -3, "<id> [timeout|error]", unblock, kAnywhere | kAdmin},
+    {"list", -2, "[TYPE normal|pubsub] | [ID <id> ...]", list_clients, kAnywhere | kAdmin},
+    {"kill", -3, "<address> | ID|ADDR|LADDR|USER|TYPE|MAXAGE|SKIPME <value> ...", kill_clients,
+     kAnywhere | kAdmin},
     {"reply", 3, "on|off|skip", set_reply_mode, kMutes},
-    {"no-evict", 3, "on|off", on_or_off},
+    {"no-evict", 3, "on|off", on_or_off, kAdmin},
     {"no-touch", 3, "on|off", on_or_off},
 };
 
 constexpr Command kClientCommands[] = {
-    {"client", -2, kEveryUser | kFast | kOnConnection, kKeyless, "connection",
-     "Names the connection, or describes connections.", run_subcommand, nullptr, kSubcommands},
+    {"client", -2, kOnConnection, kKeyless, "connection", "Names the connection, or describes connections.",
+     run_subcommand, nullptr, kSubcommands},
 };
 
 }  // namespace

@@ -126,7 +126,7 @@ void hello(Call& call) {
   if (user) end_forbidden_subscriptions(call);
 }
 
-constexpr uint64_t kFlags = kEveryUser | kFast;
+constexpr uint64_t kFlags = kFast;
 
 constexpr Command kConnectionCommands[] = {
     {"auth", -2, kFlags | kAnybody | kAuthenticates, kKeyless, "connection",

@@ -191,11 +191,11 @@ constexpr uint64_t kIsolatedWrite = kWrite | kIsolated;
 constexpr Command kCopyCommands[] = {
     {"copy", -3, kIsolatedWrite | kOtherDatabase, key_at(kReads, 1) + key_at(kReplaces, 2), "generic",
      "Copies a key: DB, REPLACE.", nullptr, copy_with_options},
-    {"move", 3, kIsolatedWrite | kMoves | kOtherDatabase, one_key(kChanges), "generic",
+    {"move", 3, kFast | kIsolatedWrite | kMoves | kOtherDatabase, one_key(kChanges), "generic",
      "Moves a key to another database.", nullptr, move_to_database},
     {"rename", 3, kIsolatedWrite | kMoves, key_at(kTakes, 1) + key_at(kReplaces, 2), "generic",
      "Renames a key, and replaces the destination.", nullptr, rename_key<true>},
-    {"renamenx", 3, kIsolatedWrite | kMoves, key_at(kTakes, 1) + key_at(kCreates, 2), "generic",
+    {"renamenx", 3, kFast | kIsolatedWrite | kMoves, key_at(kTakes, 1) + key_at(kCreates, 2), "generic",
      "Renames a key if the destination does not exist.", nullptr, rename_key<false>},
 };
 

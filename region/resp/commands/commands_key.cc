@@ -315,7 +315,7 @@ Routine object(Conversation& c, const Node&) {
 constexpr uint64_t kFlush = kAllKeys | kWrite | kDangerous;
 
 constexpr Command kKeyCommands[] = {
-    {"dbsize", 1, kReadOnly | kWalksDatabase | kPerNode, kKeyless, "server",
+    {"dbsize", 1, kRead | kWalksDatabase | kPerNode, kKeyless, "server",
      "Counts the keys of the region, one by one.", nullptr, dbsize},
     {"del", -2, kWrite | kOneStep | kReadsValues | kEachKey | kClears, key_range(kDeletes, 1, -1), "generic",
      "Deletes keys.", nullptr, del},
@@ -336,7 +336,7 @@ constexpr Command kKeyCommands[] = {
     {"touch", -2, kRead | kOneStep | kEachKey, key_range(kInspects, 1, -1), "generic",
      "Returns how many of the keys exist.", nullptr, exists},
     {"type", 2, kRead, one_key(kInspects), "generic", "Returns the type of a key.", type},
-    {"unlink", -2, kWrite | kOneStep | kReadsValues | kEachKey | kClears, key_range(kDeletes, 1, -1),
+    {"unlink", -2, kFastWrite | kOneStep | kReadsValues | kEachKey | kClears, key_range(kDeletes, 1, -1),
      "generic", "Deletes keys.", nullptr, del},
 };
 

@@ -198,16 +198,16 @@ constexpr Subcommand kOfScript[] = {{"exists", -3, "<sha1> ...", nullptr},
 constexpr uint64_t kEval = kScript | kOneStep;
 
 constexpr Command kScriptCommands[] = {
-    {"eval", -3, kEval | kEveryUser | kWrite, counted_keys(kChanges, 2), "scripting",
+    {"eval", -3, kEval | kWrite, counted_keys(kChanges, 2), "scripting",
      "Runs a Lua script on the keys of one group.", nullptr, eval<false, false>},
     {"eval_ro", -3, kEval | kReadOnly, counted_keys(kReads, 2), "scripting",
      "EVAL for a script that only reads.", nullptr, eval<false, true>},
-    {"evalsha", -3, kEval | kEveryUser | kWrite | kByDigest | kOfCelery, counted_keys(kChanges, 2),
-     "scripting", "Runs a known script, named by its SHA-1.", nullptr, eval<true, false>},
+    {"evalsha", -3, kEval | kWrite | kByDigest | kOfCelery, counted_keys(kChanges, 2), "scripting",
+     "Runs a known script, named by its SHA-1.", nullptr, eval<true, false>},
     {"evalsha_ro", -3, kEval | kReadOnly | kByDigest, counted_keys(kReads, 2), "scripting",
      "EVALSHA for a script that only reads.", nullptr, eval<true, true>},
-    {"script", -2, kEveryUser | kRepeatable, kKeyless, "scripting",
-     "Manages the script cache: LOAD, EXISTS, FLUSH.", nullptr, about_scripts, kOfScript},
+    {"script", -2, kRepeatable, kKeyless, "scripting", "Manages the script cache: LOAD, EXISTS, FLUSH.",
+     nullptr, about_scripts, kOfScript},
 };
 
 }  // namespace

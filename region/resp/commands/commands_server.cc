@@ -5,6 +5,7 @@
 #include <bit>
 
 #include "region/resp/commands/commands_slowlog.h"
+#include "region/resp/dispatch/command_rules.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/info.h"
 #include "region/resp/dispatch/key_walk.h"
@@ -81,7 +82,9 @@ void begin_info(Writer& reply, const Command& command, const Subcommand* sub) {
   for (const char* flag : flags) reply.simple(flag);
   for (const int number : {command.first_key, command.last_key, command.key_step})
     reply.integer(specs.empty() ? 0 : number);
-  const auto categories = categories_of(command);
+  std::vector<std::string> categories;
+  for (const BytesView category : kAclCategories)
+    if (Action{&command, sub}.is_in(category)) categories.push_back("@" + Bytes(category));
   reply.set(categories.size());
   for (const std::string& category : categories) reply.simple(category);
   reply.array(0);  // No command has tips.
@@ -184,14 +187,17 @@ void list(Call& call) {
   const Bytes filter = is_filtered ? lower(call.words[3]) : Bytes();
   if (call.words.size() > 2 && filter != "module" && filter != "aclcat" && filter != "pattern")
     return call.reply.error(kSyntax);
-  const Bytes wanted = lower(call.words.back()), category = Bytes("@").append(wanted);
+  const Bytes wanted = lower(call.words.back());
   std::vector<Bytes> names;
+  const bool is_category = std::ranges::count(kAclCategories, wanted) > 0;
+  const auto add = [&](Action action) {
+    if (filter == "aclcat" ? is_category && action.is_in(wanted) : filter != "module")
+      names.push_back(action.name());
+  };
   for (const Command& one : all_commands()) {
-    if (filter == "module" || (filter == "aclcat" && std::ranges::count(categories_of(one), category) == 0))
-      continue;
-    names.emplace_back(one.name);
-    for (const Subcommand& sub : one.subcommands) names.push_back(Bytes(one.name) + "|" + sub.name);
-    if (!one.subcommands.empty()) names.push_back(Bytes(one.name) + "|" + kHelp.name);
+    add({&one});
+    for (const Subcommand& sub : one.subcommands) add({&one, &sub});
+    if (!one.subcommands.empty()) add({&one, &kHelp});
   }
   if (filter == "pattern") std::erase_if(names, [&](const Bytes& name) { return !matches(wanted, name); });
   call.reply.strings(names);
@@ -354,35 +360,19 @@ uint64_t flags_of_info(std::span<const BytesView> words) {
 }
 
 constexpr Command kServerCommands[] = {
-    {"command", -1, kEveryUser, kKeyless, "server", "Describes the commands.", command, nullptr, kOfCommand},
+    {"command", -1, kNoFlags, kKeyless, "connection", "Describes the commands.", command, nullptr,
+     kOfCommand},
     {"config", -2, kAdmin, kKeyless, "server",
      "Shows settings, selects keyspace notifications, or resets statistics.", nullptr, configure, kOfConfig},
-    {"info", -1, kEveryUser | kReadOnly, kKeyless, "server", "Returns information about the node.", nullptr,
+    {"info", -1, kDangerous | kReadOnly, kKeyless, "server", "Returns information about the node.", nullptr,
      info, kNoSubcommands, flags_of_info},
     {"module", -2, kAdmin, kKeyless, "server", "Says that no module is loaded: LIST.", run_subcommand,
      nullptr, kOfModule},
-    {"role", 1, kFast, kKeyless, "server", "Says that the node accepts writes.", role},
-    {"time", 1, kEveryUser | kFast | kAnywhere | kRepeatable, kKeyless, "server", "Returns the node's time.",
-     time},
+    {"role", 1, kFast | kAdmin, kKeyless, "server", "Says that the node accepts writes.", role},
+    {"time", 1, kFast | kAnywhere | kRepeatable, kKeyless, "server", "Returns the node's time.", time},
 };
 
 }  // namespace
-
-std::vector<std::string> categories_of(const Command& command) {
-  std::vector<std::string> out;
-  if (command.flags & Command::kWrite) out.emplace_back("@write");
-  if (command.flags & Command::kReadOnly) out.emplace_back("@read");
-  out.emplace_back(command.flags & Command::kFast ? "@fast" : "@slow");
-  if (command.flags & Command::kAdmin) out.emplace_back("@admin");
-  if (command.flags & Command::kDangerous) out.emplace_back("@dangerous");
-  if (command.flags & Command::kBlocks) out.emplace_back("@blocking");
-  if (command.first_key != 0 || std::string(command.group) == "generic") out.emplace_back("@keyspace");
-  const std::string group = command.group;
-  out.push_back(group == "sorted-set"     ? "@sortedset"
-                : group == "transactions" ? "@transaction"
-                                          : "@" + group);
-  return out;
-}
 
 std::span<const Command> server_commands() { return kServerCommands; }
 

@@ -174,7 +174,7 @@ constexpr Command kSetCommands[] = {
      smembers},
     {"smismember", -3, kRead, one_key(kReads), "set", "Returns whether a set has each of several members.",
      plain<Op::smismember, render_memberships>},
-    {"smove", 4, kWrite | kLooksFirst | kEnqueues | kMoves, key_at(kTakes, 1) + key_at(kAdds, 2), "set",
+    {"smove", 4, kFastWrite | kLooksFirst | kEnqueues | kMoves, key_at(kTakes, 1) + key_at(kAdds, 2), "set",
      "Moves a member to another set.", nullptr, smove},
     {"spop", -2, kFastWrite | kHasCount | kPops, one_key(kTakes), "set",
      "Removes members at random, and returns them.", spop},

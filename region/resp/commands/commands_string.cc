@@ -303,7 +303,7 @@ constexpr Command kStringCommands[] = {
      decrby},
     {"delex", -2, kFastWrite | kIsolated | kOneStep | kReadsValues | kFormat15, one_key(kRemoves), "string",
      "Deletes a key: IFEQ, IFNE, IFDEQ, IFDNE.", nullptr, delex, kNoSubcommands, flags_of_delex},
-    {"delifeq", 3, kWrite | kIsolated | kOneStep | kReadsValues | kFormat15, one_key(kDeletes), "string",
+    {"delifeq", 3, kFastWrite | kIsolated | kOneStep | kReadsValues | kFormat15, one_key(kDeletes), "string",
      "Deletes a key if it has this value.", nullptr, delifeq},
     {"digest", 2, kRead | kReadsValues | kFormat15, one_key(kReads), "string", "Returns a hash of a value.",
      plain<Op::get, render_digest>},
@@ -311,8 +311,8 @@ constexpr Command kStringCommands[] = {
      get},
     {"getdel", 2, kFastWrite | kReadsValues | kPops, one_key(kTakes), "string",
      "Returns the value of a key and deletes it.", plain<Op::getdel, render_value>},
-    {"getrange", 4, kRead | kOneStep | kReadsValues, one_key(kReads), "string", "Returns a part of a value.",
-     nullptr, getrange},
+    {"getrange", 4, kReadOnly | kOneStep | kReadsValues, one_key(kReads), "string",
+     "Returns a part of a value.", nullptr, getrange},
     {"getset", 3, kFastWrite | kReadsValues | kSwaps, one_key(kChanges), "string",
      "Sets a value and returns the previous value.", getset},
     {"incr", 2, kFastWrite | kIncrements, one_key(kChanges), "string", "Adds one to a counter.", incr},
@@ -336,7 +336,7 @@ constexpr Command kStringCommands[] = {
      setrange},
     {"strlen", 2, kRead, one_key(kInspects), "string", "Returns the length of a value.",
      plain<Op::get, render_length>},
-    {"substr", 4, kRead | kOneStep, one_key(kReads), "string", "Returns a part of a value.", nullptr,
+    {"substr", 4, kReadOnly | kOneStep, one_key(kReads), "string", "Returns a part of a value.", nullptr,
      getrange},
 };
 

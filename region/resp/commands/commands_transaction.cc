@@ -27,8 +27,7 @@ std::optional<std::string> why_not_executed(const Call& call) {
   if (call.session.queued->is_refused()) return "EXECABORT Transaction discarded because of previous errors.";
   if (call.node.access->is_open()) return std::nullopt;
   for (const QueuedCommand& queued : call.session.queued->commands())
-    if (const auto fault =
-            why_forbidden(*call.node.access, call.session.who, *queued.command, queued.views()))
+    if (const auto fault = why_forbidden(call.node, call.session.who, *queued.command, queued.views()))
       return "EXECABORT Transaction discarded because of: " + fault->text;
   return std::nullopt;
 }
@@ -104,17 +103,16 @@ Routine watch(Conversation& c, const Node& node) {
   if (!c.any_failed(responses)) c.reply.ok();
 }
 
-constexpr uint64_t kTransactionFlags = kEveryUser | kFast | kAtOnce;
+constexpr uint64_t kTransactionFlags = kFast | kAtOnce;
 
 constexpr Command kTransactionCommands[] = {
     {"discard", 1, kTransactionFlags, kKeyless, "transactions", "Drops what was queued since MULTI.",
      discard},
-    {"exec", 1, kTransactionFlags | kExecutes, kKeyless, "transactions",
+    {"exec", 1, kAtOnce | kExecutes, kKeyless, "transactions",
      "Carries out what was queued since MULTI, each group's commands as one update.", exec},
     {"multi", 1, kTransactionFlags | kBegins, kKeyless, "transactions",
      "Queues the commands that follow, up to EXEC.", multi},
-    {"unwatch", 1, kEveryUser | kFast | kRepeatable, kKeyless, "transactions", "Forgets the watched keys.",
-     unwatch},
+    {"unwatch", 1, kFast | kRepeatable, kKeyless, "transactions", "Forgets the watched keys.", unwatch},
     {"watch", -2, kTransactionFlags, key_range(kInspects, 1, -1), "transactions",
      "Makes the next EXEC answer null if one of the keys changes.", nullptr, watch},
 };

@@ -52,9 +52,9 @@ constexpr std::pair<BytesView, BytesView> kProbes[] = {
 // A command with the flag kAdmin has every use but kMovesData, and needs no entry.
 constexpr std::pair<BytesView, int> kCommandUses[] = {
     {"bgrewriteaof bgsave debug failover module monitor psync replicaof save shutdown slaveof sync ",
-     kAdministers | kServesTools},
-    {"cluster latency ", kAdministers | kServesTools | kShowsNode},
-    {"migrate ", kAdministers | kMovesData},
+     kServesTools},
+    {"cluster latency ", kServesTools},
+    {"migrate ", kMovesData},
     {"restore-asking swapdb ", kMovesData},
     {"client|tracking commandlog lastsave memory replconf ", kServesTools}};
 

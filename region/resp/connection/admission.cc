@@ -147,7 +147,7 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
   if (!takes(command->arity, words.size())) return reject(wrong_arity(command->name));
   if (const auto fault = subcommand_fault(*command, words)) return reject(*fault);
   if (const auto fault = unfit_key(*command, words, session.database, &node_)) return reject(*fault);
-  if (const auto fault = why_forbidden(*node_.access, session.who, *command, words)) {
+  if (const auto fault = why_forbidden(node_, session.who, *command, words)) {
     node_.note_refused(session, command->name);
     return reject(*fault);
   }

@@ -69,10 +69,14 @@ pubsub::Grant grant_of(const Node& node, region::Who who) {
   if (node.access->is_open()) return pubsub::Grant::anywhere();
   const region::User* user = node.access->user_of(who);
   if (user == nullptr) return {};
+  pubsub::Grant grant;
   if (std::ranges::count(user->may_publish(), region::KeyPattern{{}, true}) > 0)
-    return pubsub::Grant::anywhere();
-  // A node without pub/sub would take the list for an argument of the script.
-  return why_no_messages(node) ? pubsub::Grant() : pubsub::Grant(user->may_publish());
+    grant = pubsub::Grant::anywhere();
+  else if (!why_no_messages(
+               node))  // A node without pub/sub would take the list for an argument of the script.
+    grant = pubsub::Grant(user->may_publish());
+  grant.restrict_commands(user->commands);
+  return grant;
 }
 
 // Probes whether pub/sub is available. Using a shard channel is cheap, because no patterns are matched.

@@ -63,7 +63,7 @@ struct Command {
     kFast = 1ULL << 2,
     kAdmin = 1ULL << 3,
     kDangerous = 1ULL << 4,
-    kEveryUser = 1ULL << 5,  // needs no right beyond its keys, so an ACL rule that allows it has no effect
+    kEveryUser = 1ULL << 5,  // exempts a subcommand from the flag kAdmin of its command
     kAllKeys = 1ULL << 6,    // flushes, and so requires access to every key
     kAnybody = 1ULL << 7,    // is allowed before authentication
 
@@ -172,10 +172,8 @@ Failure refusal_of_command(BytesView name, BytesView unknown, BytesView why);
 // Tools compare this error of the standalone port letter by letter.
 inline constexpr const char* kNoClusterSupport = "ERR This instance has cluster support disabled";
 enum CommandUse : uint8_t {
-  kAdministers = 1,  // Rights to keys let no user change anything with the command.
-  kServesTools = 2,  // Replicas, monitoring tools and operators send it, and applications rarely do.
-  kShowsNode = 4,    // It shows a node's state, which ACL SETUSER cannot withhold.
-  kMovesData = 8,    // It is unsupported and would have moved data, so a script must not go on without it.
+  kServesTools = 1,  // Replicas, monitoring tools and operators send it, and applications rarely do.
+  kMovesData = 2,    // It is unsupported and would have moved data, so a script must not go on without it.
 };
 bool has_use(BytesView name, CommandUse use);  // The command need not be supported.
 // These return the errors for an unknown command and a wrong argument count. Most unsupported commands avoid

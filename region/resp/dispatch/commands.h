@@ -40,8 +40,6 @@ std::span<const Command> transaction_commands();
 std::span<const Command> script_commands();
 std::span<const Command> wait_commands();
 std::span<const Command> acl_commands();
-// Returns the ACL categories of a command, such as "@write".
-std::vector<std::string> categories_of(const Command& command);
 std::span<const Command> atoll_commands();  // what Redis has no words for
 
 inline constexpr std::array kCommandGroups{

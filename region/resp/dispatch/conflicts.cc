@@ -2,6 +2,7 @@
 
 #include "crdt/base/base64.h"
 #include "region/request/request_conflict.h"
+#include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/scan.h"
 
 namespace atolldb::resp {
@@ -126,6 +127,8 @@ Routine one(Conversation& c, const Node& node) {
     write(c.reply, node, entry);
     co_return;
   }
+  if (const region::User* user = node.access->user_of(c.who))
+    if (const auto denial = why_denied(*user, {find_command("atoll.set")})) co_return c.reply.error(*denial);
   Request write = request_of(restore ? Op::restore : Op::drop_lost, {});
   write.key = entry.key;
   write.args = restore ? region::restore(entry, false).args : std::vector<Bytes>{entry.id};

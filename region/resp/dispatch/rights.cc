@@ -29,10 +29,28 @@ bool is_for_anybody(const Command& command, const std::vector<BytesView>& words)
   return command.keys.empty() && command.has(Command::kAnybody, words);
 }
 
-std::optional<Failure> why_forbidden(const region::Access& access, region::Who who, const Command& command,
+std::optional<Failure> why_denied(const region::User& user, Action action) {
+  const size_t number = action.command->number;
+  if ((number < user.allowed_commands.size() && user.allowed_commands[number]) ||
+      rules_allow(user.commands, action))
+    return std::nullopt;
+  return Failure(ErrorCode::no_permission,
+                 "User " + user.name + " has no permissions to run the '" + action.name() + "' command");
+}
+
+std::optional<Failure> why_forbidden(const Node& node, region::Who who, const Command& command,
                                      const std::vector<BytesView>& words) {
+  const region::Access& access = *node.access;
   if (access.is_open() || is_for_anybody(command, words)) return std::nullopt;
-  if (!access.knows(who)) return Failure(ErrorCode::no_auth, kNotSignedIn);
+  const region::User* user = access.user_of(who);
+  if (user == nullptr && !access.knows(who)) return Failure(ErrorCode::no_auth, kNotSignedIn);
+  if (user != nullptr && !user->commands.empty()) {
+    if (auto denial = why_denied(*user, action_of(command, words))) return denial;
+    if (command.has(Command::kScript) && !node.has_format_15())
+      return Failure(ErrorCode::no_permission,
+                     "a user with rules on commands can run scripts once every node runs version 0.6, "
+                     "because older nodes would ignore the rules");
+  }
   const Need all = (command.flags & Command::kWrite) != 0 ? Need::all_write : Need::all_read;
   if ((command.flags & Command::kAllKeys) != 0 && !access.may(who, all))
     return Failure(ErrorCode::no_permission,

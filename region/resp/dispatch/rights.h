@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "region/request/request_access.h"
-#include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/command_rules.h"
 
 namespace atolldb::resp {
 
@@ -15,8 +15,11 @@ namespace atolldb::resp {
 bool is_for_anybody(const Command& command, const std::vector<BytesView>& words);
 
 // The error that answers the command. Nothing: it may begin. `words` are as many as the command takes.
-std::optional<Failure> why_forbidden(const region::Access& access, region::Who who, const Command& command,
+std::optional<Failure> why_forbidden(const Node& node, region::Who who, const Command& command,
                                      const std::vector<BytesView>& words);
+
+// Returns the error if the user's rules on commands deny the action.
+std::optional<Failure> why_denied(const region::User& user, Action action);
 
 // Counts the connection among those of the user `who`. If that user has no connection left, the session is
 // closed, and the error for the client is returned.

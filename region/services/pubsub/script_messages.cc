@@ -29,8 +29,8 @@ Grant Grant::anywhere() {
 }
 
 Grant Grant::of(const region::Request& request) {
-  if (region::arg::PublishesAnywhere::of(request)) return anywhere();
   Grant grant;
+  grant.is_anywhere_ = region::arg::PublishesAnywhere::of(request);
   const std::span<const Bytes> args = without_sender(request);
   if (arguments_of(request).size() != args.size()) grant.list_ = args.back();
   return grant;
@@ -42,8 +42,26 @@ void Grant::add_to(region::Request& request) const {
   if (!list_.empty()) request.args.push_back(list_);
 }
 
+// A nil and the rules stand before the channels.
+void Grant::restrict_commands(BytesView rules) {
+  if (rules.empty()) return;
+  Bytes head;
+  crdt::Writer writer(head);
+  writer.nil();
+  writer.bin(rules);
+  list_.insert(0, head);
+}
+
+BytesView Grant::command_rules_of(const region::Request& request) {
+  if (!region::arg::PublishesWhereListed::of(request) || without_sender(request).empty()) return {};
+  crdt::Reader reader(without_sender(request).back());
+  return reader.try_nil() ? reader.bin() : BytesView();
+}
+
 bool Grant::allows(BytesView channel) const {
-  for (crdt::Reader reader(list_); reader.ok() && !reader.at_end();) {
+  crdt::Reader reader(list_);
+  if (reader.try_nil()) reader.bin();
+  while (reader.ok() && !reader.at_end()) {
     const BytesView text = reader.bin();
     const bool is_prefix = reader.boolean();
     if (reader.ok() && (is_prefix ? channel.starts_with(text) : channel == text)) return true;

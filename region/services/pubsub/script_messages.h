@@ -30,6 +30,9 @@ class Grant {
   // Requires: the request has all of its other arguments.
   void add_to(region::Request& request) const;
   bool allows(BytesView channel) const;
+  // The grant also carries User::commands. Requires: this is called at most once.
+  void restrict_commands(BytesView rules);
+  static BytesView command_rules_of(const region::Request& request);
 
  private:
   bool is_anywhere_ = false;

@@ -71,6 +71,10 @@ void append_facts(const User& user, std::vector<UserFact>& facts) {
     if (user.limits[info.limit] != 0) add(FactKind::limit, info.name, number_value(user.limits[info.limit]));
   if (user.regions != 0) add(FactKind::regions, {}, number_value(uint64_t{UINT8_MAX} - user.regions));
   if (!user.redis_rules.empty()) add(FactKind::redis_rules, {}, user.redis_rules);
+  for (size_t at = 0, end = 0; at < user.commands.size(); at = end + 1) {
+    end = std::min(user.commands.find('\n', at), user.commands.size());
+    add(FactKind::commands, BytesView(user.commands).substr(at, end - at));
+  }
 }
 
 // Collects one user's facts.
@@ -93,8 +97,19 @@ struct UserParts {
       user.limits[info->limit] = read_big_endian(value);
     if (kind == FactKind::regions) user.regions = static_cast<uint8_t>(UINT8_MAX - read_big_endian(value));
     if (kind == FactKind::redis_rules) user.redis_rules = value;
+    if (kind == FactKind::commands) user.commands += (user.commands.empty() ? "" : "\n") + text;
   }
 };
+
+// The names are not checked, because a later version may know further commands.
+bool is_list_of_command_rules(BytesView text) {
+  const BytesView first = text.substr(0, text.find(' '));
+  return (first == "+@all" || first == "-@all") && text.size() <= kCommandRulesBytesMax &&
+         !text.ends_with(' ') &&
+         std::ranges::adjacent_find(text, [](char a, char b) {
+           return b < ' ' || b > '~' || (b >= 'A' && b <= 'Z') || (a == ' ' && b != '+' && b != '-');
+         }) == text.end();
+}
 
 // Returns what is wrong with a fact of a user, or nullptr.
 const char* fault_of(const FactName& name, BytesView value) {
@@ -129,6 +144,8 @@ const char* fault_of(const FactName& name, BytesView value) {
     case FactKind::channels_of_keys:
     case FactKind::redis_rules:
       return unless(name.text.empty(), "a malformed entry");
+    case FactKind::commands:
+      return unless(is_list_of_command_rules(name.text), "malformed rules on commands");
     case FactKind::far_plain:
       break;
   }

@@ -29,6 +29,7 @@ enum class FactKind : uint8_t {
   limit = 10,
   regions = 11,
   redis_rules = 12,
+  commands = 13,  // Each list of rules is a fact of its own, so concurrent restrictions all hold.
 };
 constexpr bool gives_access(FactKind kind) { return kind < FactKind::limit; }
 

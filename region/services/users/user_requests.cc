@@ -61,6 +61,8 @@ std::string phrase_of(const UserFact& fact, bool is_added) {
              (is_added ? std::to_string(read_big_endian(fact.value)) : "none");
     case FactKind::regions:
       return "set regions to " + std::to_string(is_added ? UINT8_MAX - read_big_endian(fact.value) : 1);
+    case FactKind::commands:
+      return (is_added ? "set the commands " : "dropped the commands ") + name.text;
     case FactKind::redis_rules:
       break;
   }

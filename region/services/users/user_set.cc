@@ -152,6 +152,13 @@ AccessRules UserSet::rules_unlike(const UserSet& other) const {
   return rules_of_facts(facts);
 }
 
+bool UserSet::has_entries_of(FactKind kind) const {
+  for (size_t i = 0; i < kBuckets; ++i)
+    for (const auto& [name, entry] : bucket(i).entries)
+      if (name.kind == kind) return true;
+  return false;
+}
+
 bool UserSet::takes_far_plain() const { return bucket(bucket_of_user("")).holds({"", FactKind::far_plain}); }
 
 Bytes UserSet::encode_list(const std::vector<Bytes>& names) const {

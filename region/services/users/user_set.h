@@ -75,6 +75,8 @@ class UserSet {
   AccessRules rules() const { return rules_unlike({}); }
   // Returns the rules in the buckets that differ from those of `other`.
   AccessRules rules_unlike(const UserSet& other) const;
+  // Returns whether any entry has this kind, even if the entry does not count.
+  bool has_entries_of(FactKind kind) const;
   bool takes_far_plain() const;
   // Returns a list for decode_users() that has at least the named users, or all users if none is named.
   Bytes encode_list(const std::vector<Bytes>& names) const;

@@ -105,6 +105,9 @@ Status add_rights(UserEdits& access, const AccessOptions& options) {
       if (std::ranges::count(has, value) > 0) continue;
       if (Status added = access.add_value(options.name, key, value); !added) return added;
     }
+  if (options.commands) return access.set_commands(options.name, *options.commands);
+  if (options.has_rights() && !access.find(options.name)->commands.empty())
+    std::cerr << "This user's rules on commands still apply; --commands replaces them.\n";
   return ok();
 }
 
@@ -230,10 +233,10 @@ int run_access_add(const AccessOptions& options, const Globals& globals) {
     if (Status added = add_rights(access, options); !added) return added;
     if (access.find(options.name)->disabled)
       std::cerr << "This user is disabled, and cannot authenticate until `ACL SETUSER NAME on`.\n";
-    const bool wants_secret = is_new || !options.has_rights() || !options.key_file.empty() ||
-                              !options.public_key.empty() || !options.certificate.empty() ||
-                              !own_password.empty() || options.credential || options.no_secret ||
-                              options.replace;
+    const bool wants_secret = is_new || !(options.has_rights() || options.commands) ||
+                              !options.key_file.empty() || !options.public_key.empty() ||
+                              !options.certificate.empty() || !own_password.empty() || options.credential ||
+                              options.no_secret || options.replace;
     if (!wants_secret) return ok();
     auto made = options.credential ? make_user_credential(globals) : make_secret(options, own_password);
     if (!made) return made.error();

@@ -111,6 +111,10 @@ void register_access(CLI::App& app, Globals& globals) {
                run_access_add);
   add->add_option("NAME", options->name, "The user's name")->required();
   add_rights_options(*add, *options);
+  add->add_option_function<std::string>(
+         "--commands", [options](const std::string& rules) { options->commands = rules; },
+         "Replace the user's ACL rules on commands, as in '+@all -@dangerous +info'")
+      ->type_name("RULES");
   add_secret_options(*add, *options);
 
   CLI::App* remove =

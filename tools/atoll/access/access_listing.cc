@@ -4,6 +4,7 @@
 #include <iostream>
 
 #include "crdt/base/printable.h"
+#include "region/resp/dispatch/command_rules.h"
 #include "tools/atoll/access/access_edit.h"
 #include "tools/atoll/access/access_target.h"
 #include "tools/atoll/base/run.h"
@@ -35,6 +36,9 @@ void print_users(const region::AccessRules& rules, nlohmann::ordered_json facts,
   const bool has_regions =
       std::ranges::any_of(rules.users, [](const region::User& one) { return one.regions > 1; });
   if (has_regions) columns.push_back({"regions"});
+  const bool has_commands =
+      std::ranges::any_of(rules.users, [](const region::User& one) { return !one.commands.empty(); });
+  if (has_commands) columns.push_back({"commands"});
   Table table(columns);
   nlohmann::ordered_json users = nlohmann::ordered_json::array();
   for (const region::User& user : rules.users) {
@@ -57,6 +61,8 @@ void print_users(const region::AccessRules& rules, nlohmann::ordered_json facts,
     if (has_limits) cells.push_back(user.limits.any() ? text_of_limits(user.limits) : "-");
     if (user.regions > 1) users.back()["regions"] = user.regions;
     if (has_regions) cells.push_back(std::to_string(std::max<int>(1, user.regions)));
+    if (has_commands) cells.push_back(resp::as_one_list(user.commands));
+    if (!user.commands.empty()) users.back()["commands"] = cells.back();
     table.add(std::move(cells));
   }
   facts["users"] = std::move(users);

@@ -182,7 +182,8 @@ std::string without_table(const std::string& text, const Value& table) {
 std::vector<std::vector<std::string>> meaning_of(const std::vector<User>& users) {
   std::vector<std::vector<std::string>> out;
   for (const User& user : users) {
-    out.push_back({user.name, user.channels ? "channels" : "", user.disabled ? "disabled" : ""});
+    out.push_back(
+        {user.name, user.channels ? "channels" : "", user.disabled ? "disabled" : "", user.commands});
     for (const std::string_view key : kLists) {
       const auto values = values_of(user, key);
       out.push_back(values);
@@ -223,6 +224,7 @@ std::string table_of(const User& user, const std::string& feed) {
     if (const auto values = values_of(user, key);
         is_of_channels(key) ? user.channels.has_value() : !values.empty())
       table += std::string(key) + " = " + list_of(values) + feed;
+  if (!user.commands.empty()) table += "commands = " + toml_text(user.commands) + feed;
   return user.disabled ? table + "disabled = true" + feed : table;
 }
 
@@ -246,6 +248,8 @@ class UserTable {
       if (user_.limits[info.limit] != wanted.limits[info.limit])
         set_number(info.key, wanted.limits[info.limit]);
     if (user_.regions != wanted.regions) set_number("regions", wanted.regions);
+    if (user_.commands != wanted.commands)
+      set_entry("commands", wanted.commands.empty() ? "" : toml_text(wanted.commands));
   }
 
  private:
@@ -286,18 +290,23 @@ class UserTable {
 
   // The value 0 removes the entry.
   void set_number(std::string_view key, uint64_t value) {
+    set_entry(key, value == 0 ? "" : std::to_string(value));
+  }
+
+  // An empty value removes the entry.
+  void set_entry(std::string_view key, const std::string& value) {
     const Value* table = parse();
     if (table == nullptr) return;
     const Value* before = find_value(*table, key);
     if (before == nullptr) {
-      text_ = with_entry(text_, *table, key, std::to_string(value));
+      text_ = with_entry(text_, *table, key, value);
       return;
     }
     const size_t at = offset_of(text_, before->place), line = line_begin(text_, at);
-    if (value == 0)
+    if (value.empty())
       text_.erase(line, next_line(text_, at) - line);
     else
-      text_.replace(at, end_of_value(text_, at) - at, std::to_string(value));
+      text_.replace(at, end_of_value(text_, at) - at, value);
   }
 
   std::string& text_;

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -23,6 +24,7 @@ struct AccessOptions {
 
   std::string name, plain;
   std::vector<std::string> write, read, publish, subscribe, may;
+  std::optional<std::string> commands;
   std::string key_file, public_key, certificate, password_from, redis_file;
   size_t secret = 0;  // The first secret has the number 1.
   bool open = false, credential = false, no_secret = false, replace = false;

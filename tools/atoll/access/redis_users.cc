@@ -7,6 +7,7 @@
 #include "crdt/base/printable.h"
 #include "region/io/security/access_rules.h"
 #include "region/resp/commands/acl_rules.h"
+#include "region/resp/dispatch/command_rules.h"
 
 namespace atolldb::tools {
 namespace {
@@ -32,7 +33,7 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
   text = without_mark(text);
   RedisUsers out;
   std::set<std::string> names;
-  std::string with_all, without_select;
+  std::string with_all;
   for (size_t number = 1; !text.empty(); ++number) {
     const size_t end = std::min(text.find('\n'), text.size());
     const std::vector<std::string_view> words = words_of(text.substr(0, end));
@@ -53,20 +54,20 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
     if (!names.insert(rules.name).second)
       return wrong("a second user \"" + printable(rules.name) + "\"", "each name once");
     for (size_t i = 2; i < words.size(); ++i)
-      if (const std::string expected = take_acl_rule(rules, words[i], region::password_secret);
-          !expected.empty())
+      if (words[i].starts_with('+') && !resp::is_known_command_rule(words[i]))
+        out.remarks.push_back(rules.name + ": " + printable(words[i]) +
+                              " was left out, because Atoll has no such command");
+      else if (const std::string expected = take_acl_rule(rules, words[i], region::password_secret);
+               !expected.empty())
         return wrong(resp::shown_acl_rule(words[i], i - 1), expected);
     if (!rules.on) {
       out.remarks.push_back(rules.name + ": is off, and was left out");
       continue;
     }
-    if (!rules.narrow.empty() && !(rules.read && rules.write))
-      return wrong(resp::shown_acl_rule(rules.narrow, 0), resp::kRightsAreToKeys);
+    derive_rights(rules);
     if (rules.no_password && rules.name != region::kDefaultUser)
       return wrong("\"nopass\"", "a password: only the user \"default\" may be without");
     out.users.push_back(user_of_acl(rules, out.remarks));
-    if (!rules.selects && (rules.read || rules.write))
-      without_select += (without_select.empty() ? "" : ", ") + rules.name;
     if (rules.all) with_all += (with_all.empty() ? "" : ", ") + rules.name;
   }
   if (names.empty()) return {Errc::invalid, file + ": found no user, expected a Redis ACL file"};
@@ -74,9 +75,6 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
     out.remarks.push_back(with_all +
                           ": +@all allows everything with their keys, and nothing else; `atoll access add "
                           "NAME --may operate` lets a user change the cluster");
-  if (!without_select.empty())
-    out.remarks.push_back(without_select +
-                          ": may use their keys in all databases, although Redis allowed only database 0");
   return out;
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/printable.h"
+#include "region/resp/dispatch/command_rules.h"
 #include "tools/atoll/base/words.h"
 
 namespace atolldb::tools {
@@ -120,6 +121,16 @@ Status UserEdits::set_regions(const std::string& name, uint8_t regions) {
   const auto user = user_named(name);
   if (!user) return user.error();
   (*user)->regions = regions == 1 ? uint8_t{0} : regions;
+  return ok();
+}
+
+Status UserEdits::set_commands(const std::string& name, std::string_view text) {
+  const auto user = user_named(name);
+  if (!user) return user.error();
+  const auto rules = resp::parse_command_rules(text);
+  if (!rules)
+    return {Errc::invalid, "found --commands '" + printable(text) + "', expected " + rules.error().message};
+  (*user)->commands = *rules;
   return ok();
 }
 

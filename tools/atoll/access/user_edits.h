@@ -30,6 +30,8 @@ class UserEdits {
   Status set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value);
   // The value 1 removes the entry.
   Status set_regions(const std::string& name, uint8_t regions);
+  // Replaces the rules on commands. "+@all" removes them.
+  Status set_commands(const std::string& name, std::string_view text);
   Status set_far_plain(bool is_allowed);
 
  private:

@@ -1,0 +1,152 @@
+#!/usr/bin/env python3
+"""ACL rules on commands mean what they mean in Valkey, and hold in scripts, in transactions and at every port."""
+
+import base64
+import http.client
+import json
+import os
+
+from cluster import Cluster, SharedClusterTest, long_only, main
+from redis_server import Reference
+from resp_client import Client, Error
+
+HTTP_PORT_OFFSET = 1000  # from a node's Redis port
+
+
+def as_root(cluster, *args):
+    environment = dict(os.environ, ATOLL_KEY=cluster.node_dir("eu-1") + "/node.key")
+    return cluster.run(*args, "-t", cluster.topology, env=environment).stdout
+
+
+def rows_of(client):
+    return {row[0].decode(): row for command in client.call("COMMAND") for row in (command, *command[9])}
+
+
+class CommandRules(SharedClusterTest):
+    nodes, partitions = 1, 4
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.run("access", "init", "--cluster", "--open", "-t", cls.cluster.topology)
+        as_root(cls.cluster, "access", "add", "default", "--may", "users")
+
+    def setUp(self):
+        super().setUp()
+        self.admin = self.enterContext(Client(self.cluster.port(self.cluster.names()[-1])))
+
+    def set_rules(self, rules):
+        self.assertEqual(self.admin.call("ACL", "SETUSER", "app", *rules.split()), "OK")
+
+    def user(self, rules, port=None):
+        self.set_rules("reset on >secret ~* &* " + rules)
+        client = self.enterContext(Client(port or self.cluster.port("eu-1")))
+        self.assertEqual(client.call("AUTH", "app", "secret"), "OK")
+        return client
+
+    def assert_denied(self, reply, name):
+        self.assertIn(f"no permissions to run the '{name}' command", str(reply))
+
+    def http(self, method, path, body=None, headers=()):
+        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.port("eu-1") + HTTP_PORT_OFFSET)
+        self.addCleanup(connection.close)
+        login = {"Authorization": b"Basic " + base64.b64encode(b"app:secret")}
+        connection.request(method, path, body, {**login, **dict(headers)})
+        return connection.getresponse().status
+
+    def test_categories_and_rules_agree_with_the_reference(self):
+        reference = self.enterContext(Client(self.enterContext(Reference()).port))
+        own, theirs = rows_of(self.admin), rows_of(reference)
+        names = sorted(own.keys() & theirs.keys())
+        self.assertEqual({name: wrong for name in names if (wrong := set(own[name][6]) ^ set(theirs[name][6]))}, {})
+        self.assertEqual(*({name.decode() for name in client.call("ACL", "CAT", "dangerous")} & set(names)
+                           for client in (self.admin, reference)))
+        for rules in ("+@all -@dangerous +info", "+@write -@slow +del +config|get", "+@read +client -@admin -client|id",
+                      "+set -@string +get +get -get +@hash -hset +xgroup|create -xgroup +xinfo|stream"):
+            self.user(rules)
+            shown = self.admin.call("ACL", "GETUSER", "app")[5].decode()
+            for text in (rules, shown):
+                reference.call("ACL", "SETUSER", "app", "reset", "~*", "&*", *text.split())
+                for name in names:
+                    words = (name.split("|") + ["1"] * 9)[:abs(own[name][1])]
+                    found, expected = (one.call("ACL", "DRYRUN", "app", *words) for one in (self.admin, reference))
+                    if not isinstance(expected, Error):
+                        self.assertEqual(found, expected, (text, name))
+
+    def test_an_application_is_denied_dangerous_commands(self):
+        for port in (self.cluster.port("eu-1"), self.cluster.cluster_port("eu-1")):
+            app = self.user("+@all -@dangerous +info", port)
+            for command, name in (("FLUSHALL", "flushall"), ("KEYS *", "keys"), ("CLIENT LIST", "client|list")):
+                self.assert_denied(app.call(*command.split()), name)
+            self.assertIn(b"role:master", app.call("INFO"))
+        self.assertRegex(str(self.admin.call("ACL", "LIST")), r"user app on #\w+ ~\* &\* \+@all -@dangerous \+info")
+        self.assertIn("+@all -@dangerous +info", as_root(self.cluster, "access", "list", "--cluster"))
+
+    def test_rules_hold_in_pipelines_scripts_and_transactions(self):
+        app = self.user("+@all -del -mget")
+        self.admin.call("SET", "k", "v")
+        app.raw(b"GET k\r\nMGET k k\r\nGET k\r\n")
+        self.assertEqual([app.read() == b"v" for _ in range(3)], [True, False, True])
+        script = ("EVAL", "redis.call('PUBLISH', 'c', #ARGV) return redis.call('DEL', 'k')", 1, "k")
+        self.assert_denied(app.call(*script), "del")
+        self.assert_denied(app.call(*script[:2], 0), "del")
+        self.assertIsNone(app.call("EVAL", "return redis.acl_check_cmd('DEL', 'k')", 1, "k"))
+        for commands in ([script], [("GET", "k"), script], [("DEL", "k")]):
+            app.raw(b"".join(Client.encode(*words) for words in [("MULTI",), *commands, ("EXEC",)]) * 2)
+            for _ in range(2):
+                self.assert_denied([str(app.read()) for _ in range(len(commands) + 2)], "del")
+        self.assertEqual([app.call("MULTI"), app.call("UNLINK", "k")], ["OK", "QUEUED"])
+        self.set_rules("-unlink")
+        self.assert_denied(app.call("EXEC"), "unlink")
+        for headers in ({}, {"Idempotency-Key": "script"}):
+            self.assertEqual(self.http("POST", "/v1/redis", json.dumps(list(map(str, script))), headers), 403)
+        self.assertEqual(app.call("GET", "k"), b"v")
+
+    def test_rules_hold_for_http_and_the_library(self):
+        self.user("+get +set")
+        for headers in ({}, {"Idempotency-Key": "1"}):
+            self.assertEqual(self.http("DELETE", "/v1/kv/h", None, headers), 403)
+            self.assertEqual(self.http("PUT", "/v1/kv/h", "v", headers), 204)
+        self.assertEqual([self.http("GET", "/v1/" + path) for path in ("kv/h", "kv/h?db=1", "keys")], [200, 403, 403])
+        self.assertEqual(self.http("POST", "/v1/redis", '["FLUSHALL"]'), 403)
+        key = self.cluster.root + "/app.key"
+        as_root(self.cluster, "access", "add", "app", "--cluster", "--key", key)
+        for words in (["del", "h"], ["redis", "DEL", "h"]):
+            done = self.cluster.run(words[0], "-t", self.cluster.topology, "--key", key, *words[1:], check=False)
+            self.assert_denied(done.stdout + done.stderr, "del")
+        self.assertEqual(self.cluster.atoll("get", "h", "--key", key), "v")
+
+    def test_no_rule_locks_root_out(self):
+        for rules in ("-@all", "+@all"):
+            as_root(self.cluster, "access", "add", "default", "--cluster", "--commands", rules)
+            self.assertEqual(self.admin.call("PING") == "PONG", rules == "+@all")
+
+    def test_users_may_hear_sentinels_but_not_imitate_them(self):
+        app = self.user("+@all -@dangerous")
+        self.assertIn("NOPERM", str(app.call("PUBLISH", "+switch-master", "x")))
+        self.assertIn("NOPERM", str(app.call("EVAL", "redis.call('PUBLISH', '+switch-master', 'x')", 0)))
+        self.set_rules("resetchannels")
+        self.assertEqual(app.call("SENTINEL", "REPLICAS", "db1"), [])
+        self.assertEqual(app.call("SUBSCRIBE", "+switch-master")[2], 1)
+
+    @long_only
+    def test_rules_survive_a_backup_and_a_restart(self):
+        self.user("+@all -flushall")
+        backup = self.cluster.root + "/users.backup"
+        as_root(self.cluster, "backup", backup, "--users")
+        with Cluster(regions="eu", nodes=1) as other:
+            other.run("restore", backup, "--users", "--yes", "-t", other.topology)
+            other.kill("eu")
+            other.environment["ATOLL_KEY"] = other.node_dir("eu-1") + "/node.key"
+            other.start("eu")
+            with Client(other.port("eu-1")) as app:
+                app.call("AUTH", "app", "secret")
+                self.assert_denied(app.call("FLUSHALL"), "flushall")
+
+
+@long_only
+class WithoutSlots(CommandRules):
+    nodes, placement = 3, "hash"
+
+
+if __name__ == "__main__":
+    main()
