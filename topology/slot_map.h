@@ -3,6 +3,7 @@
 // writes the map, and the Redis port reads it, both on the event loop. The map is only advice, because every
 // node can serve every key (docs/internals/replication.md, rule 56).
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -50,6 +51,20 @@ struct SlotMap {
   std::vector<Member> absent;  // These nodes are down, starting or stopping, and may get slots again.
   // Returns the address that another node would announce if it had this node's settings. This may be unset.
   std::function<std::optional<Address>(const Node&)> guess_address;
+};
+
+// Tells Sentinel clients which Redis port to use for each database. It is written and read like a SlotMap.
+struct SentinelMap {
+  struct Member : SlotMap::Member {
+    bool takes_clients = false;
+  };
+
+  explicit SentinelMap(const SlotMap::Member& self) : members{Member{self}} {}
+
+  std::vector<Member> members;  // This node comes first.
+  // Holds an index into `members` for each database, or nothing while clients should ask another node.
+  std::array<std::optional<uint16_t>, kDatabases> primaries;
+  bool has_changed = false;  // The reader resets this.
 };
 
 }  // namespace atolldb::topology

@@ -46,6 +46,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.interpreter = daemon.interpreter;
   config.host.scripts = daemon.scripts;
   config.host.slot_map = daemon.slot_map;
+  config.host.sentinel_map = daemon.sentinel_map;
   config.answer_join = join_handler_of(daemon);
   config.reports_races = true;
   config.subscriptions = daemon.subscriptions;

@@ -123,6 +123,12 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   ListenAddresses resp_addresses = listen_addresses(listen.resp, daemon.self->resp);
   resp::Node facts = facts_of(options, daemon);
   facts.slow_log = &daemon.slow_log;
+  const auto announced =
+      announced_address(daemon.settings.sentinel.announce, "sentinel", *daemon.self, daemon.self->resp.port);
+  if (!announced) return {{ExitCode::usage, options.settings_file + ": " + announced.error().message}};
+  daemon.sentinel_map =
+      std::make_shared<topology::SentinelMap>(topology::SlotMap::Member{daemon.self->number, *announced});
+  facts.sentinel = &daemon.sentinel.emplace(daemon.sentinel_map, daemon.settings.sentinel.names);
   if (daemon.settings.cluster_port) {
     const auto at = addresses_of(*daemon.settings.cluster_port, listen, *daemon.self);
     if (!at) return {{ExitCode::usage, options.settings_file + ": " + at.error().message}};

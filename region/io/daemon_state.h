@@ -26,6 +26,7 @@
 #include "region/io/ring/ring_links.h"
 #include "region/io/security/access_source.h"
 #include "region/node/engine.h"
+#include "region/resp/cluster/sentinel.h"
 #include "region/script/interpreter.h"
 #include "region/services/slow/slow_log.h"
 #include "storage/disk_store.h"
@@ -72,6 +73,8 @@ struct Daemon {
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   std::shared_ptr<topology::SlotMap> slot_map;  // null without a cluster port
+  std::shared_ptr<topology::SentinelMap> sentinel_map;
+  std::optional<resp::Sentinel> sentinel;
   slow::SlowLog slow_log;
   std::unique_ptr<RespServer> resp;
   std::unique_ptr<HttpServer> http;

@@ -98,6 +98,30 @@ std::optional<Need> need_of(const Request& request) {
   return asks_for_file ? Need::user : need;
 }
 
+bool is_sentinel_channel(BytesView name) {
+  static constexpr BytesView kNames[] = {"+switch-master",
+                                         "switch-master",
+                                         "+sdown",
+                                         "-sdown",
+                                         "+odown",
+                                         "-odown",
+                                         "[-+]sdown",
+                                         "[-+]odown",
+                                         "+slave",
+                                         "+sentinel",
+                                         "+reboot",
+                                         "+slave-reconf-done",
+                                         "+replica-reconf-done",
+                                         "+elected-leader",
+                                         "+reset-master",
+                                         "+convert-to-slave",
+                                         "+role-change",
+                                         "fix-slave-config",
+                                         "failover-end",
+                                         "failover-end-for-timeout"};
+  return std::ranges::find(kNames, name) != std::end(kNames);
+}
+
 ChannelRights User::channel_rights() const {
   if (channels) return *channels;
   ChannelRights rights{write, write};
@@ -213,7 +237,7 @@ bool Access::may(Who who, Need need, KeyView key) const {
     case Need::any_write:
       return !user->write.empty() || user->operate;
     case Need::publish:
-      return any_matches(user->may_publish(), key.bytes());
+      return any_matches(user->may_publish(), key.bytes()) && !is_sentinel_channel(key.bytes());
     case Need::all_channels:
       return may_subscribe(who, "*", true);
     case Need::status:
@@ -239,6 +263,7 @@ bool Access::may_subscribe(Who who, BytesView name, bool is_pattern) const {
   if (is_open() || who == kNodeItself) return true;
   const User* user = user_of(who);
   if (user == nullptr) return false;
+  if (is_sentinel_channel(name)) return true;
   const size_t wildcard = is_pattern ? name.find_first_of("*?[\\") : BytesView::npos;
   const auto allows = [&](const std::vector<KeyPattern>& patterns) {
     return wildcard == BytesView::npos ? any_matches(patterns, name)

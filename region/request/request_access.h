@@ -51,6 +51,9 @@ struct ChannelRights {
   std::vector<KeyPattern> publish, subscribe;
   friend bool operator==(const ChannelRights&, const ChannelRights&) = default;
 };
+// Returns whether Sentinel clients subscribe to this channel or pattern, which every user may do. No user may
+// publish there, because a forged message would make those clients send their passwords to another server.
+bool is_sentinel_channel(BytesView name);
 inline constexpr const char* kNoChannel =
     "this user has no permissions to access one of the channels used as arguments";
 

@@ -1,6 +1,7 @@
 resp_lib = static_library('resp',
   'cluster/commands_cluster.cc',
   'cluster/redirects.cc',
+  'cluster/sentinel.cc',
   'commands/acl_rules.cc',
   'commands/blocked_command.cc',
   'commands/combination.cc',

@@ -32,6 +32,14 @@ def node_folder():
     return npm.installed(*glob.glob(FOLDER + "/*.mjs"), FOLDER + "/package.json")
 
 
+def install_recent_redis_py(folder):
+    """Returns the words that make a command use that version."""
+    subprocess.run(["micromamba", "create", "-qy", "--no-deps", "-p", folder + "/python", "-c", "conda-forge",
+                    RECENT_REDIS_PY], check=True)
+    found, = glob.glob(folder + "/python/**/redis-*.dist-info", recursive=True)
+    return ["env", "PYTHONPATH=" + os.path.dirname(found)]
+
+
 @contextlib.contextmanager
 def installed():
     """Yields the command of each library that this machine can run, by the library's name."""
@@ -42,10 +50,7 @@ def installed():
             commands["node-redis"] = ["node", folder + "/node_redis.mjs"]
             commands["node-redis-multi"] = ["env", "APP_ONLY_MULTI=1", *commands["node-redis"]]
         if shutil.which("micromamba"):
-            subprocess.run(["micromamba", "create", "-qy", "--no-deps", "-p", folder + "/python", "-c", "conda-forge",
-                            RECENT_REDIS_PY], check=True)
-            found, = glob.glob(folder + "/python/**/redis-*.dist-info", recursive=True)
-            commands["redis-py"] = ["env", "PYTHONPATH=" + os.path.dirname(found), *python]
+            commands["redis-py"] = [*install_recent_redis_py(folder), *python]
         if glob.glob("/usr/lib/php/*/redis.so"):
             commands["phpredis"] = ["php", FOLDER + "/phpredis.php"]
         if shutil.which("go") and os.path.isdir(DEBIAN_GO + "/src/github.com/mna/redisc"):

@@ -240,6 +240,10 @@ foreach suite, options : {'cluster': [], 'long': ['--long']}
 endforeach
 test('cluster default database', python, args: [files('default_database_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+foreach suite, options : {'cluster': [], 'long': ['--long']}
+  test('cluster sentinel, ' + suite, python, args: [files('sentinel_test.py')] + options, env: cluster_environment,
+    depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 900)
+endforeach
 test('cluster applications, snippets of the manual', python, args: [files('applications_test.py'), 'Manual'], suite: 'cluster')
 test('cluster applications', python, args: [files('applications_test.py'), '--long'], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)

@@ -65,7 +65,7 @@ TEST_CASE("settings: unknown keys and values of another kind, refused with what 
   CHECK(why_refused("[scripts]\nsteps_max = 5\n").starts_with("f:2:13: found "));
   CHECK(why_refused("[listne]\n") ==
         "f:1:2: found unknown key \"listne\" in the node's settings, expected listen, http, access, tls, "
-        "scripts, healing, replication, cluster_port or slowlog; did "
+        "scripts, healing, replication, cluster_port, slowlog or sentinel; did "
         "you mean "
         "\"listen\"?");
   CHECK_THAT(

@@ -19,6 +19,11 @@ class SlotStage : public Stage {
 
   // A peer stalls meanwhile, and so learns of the stop late.
   void stop(uint32_t machine) {
+    world.announce_stop(machine);
+    watch(300, true);
+    for (uint32_t asked = 0; asked < world.machines(); ++asked)
+      for (size_t database = 0; database < kDatabases; ++database)
+        expect(primary_at(asked, database) != machine, "a Sentinel names a stopping node");
     const uint32_t slow = (machine + 1) % world.machines();
     world.pause(slow);
     world.withdraw(machine);
@@ -47,6 +52,7 @@ class SlotStage : public Stage {
       if (other != machine) world.cut(machine, other);
     watch(2500, false);
     expect(world.slot_map(machine).is_down, "a node that is cut off offers its map");
+    expect(!world.sentinel_map(machine).primaries[1], "a node that is cut off names a primary");
     expect_leaders_own(machine);
   }
 
@@ -61,6 +67,12 @@ class SlotStage : public Stage {
   uint32_t owner_at(uint32_t machine, size_t partition) const {
     const topology::SlotMap& map = world.slot_map(machine);
     return world.machine(map.members[map.routes[partition].owner].number);
+  }
+
+  uint32_t primary_at(uint32_t machine, size_t database) const {
+    const topology::SentinelMap& map = world.sentinel_map(machine);
+    expect(map.primaries.at(database).has_value(), "a Sentinel names no primary");
+    return world.machine(map.members[map.primaries.at(database).value_or(0)].number);
   }
 
   // Returns the machine at which a client's redirections end.
@@ -80,6 +92,7 @@ class SlotStage : public Stage {
         expect(owner != absent && world.slot_map(owner).routes[partition].is_led_here &&
                    follow(machine, partition) == owner && !world.slot_map(machine).is_down,
                world.name(machine) + " does not send clients to the coordinator");
+        expect(primary_at(machine, partition) == owner, "a Sentinel does not name the coordinator");
       }
   }
 

@@ -236,6 +236,8 @@ void World::drain(uint32_t i) {
 
 audit::Trail& World::trail(uint32_t i) { return machines_[i].process->trail; }
 
+void World::announce_stop(uint32_t i) { machines_[i].process->engine.announce_stop(); }
+
 void World::withdraw(uint32_t i) {
   machines_[i].process->engine.withdraw();
   flush(i, "a withdrawal");

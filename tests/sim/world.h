@@ -160,8 +160,12 @@ class World {
   void pause(uint32_t machine);
   void resume(uint32_t machine);
   void drain(uint32_t machine);  // SIGTERM: it hands over and ends by itself
-  // These two require `has_cluster_ports`, and a running process.
+  // These four require `has_cluster_ports`, and a running process.
   void withdraw(uint32_t machine);
+  void announce_stop(uint32_t machine);
+  const topology::SentinelMap& sentinel_map(uint32_t machine) const {
+    return *machines_[machine].sentinel_map;
+  }
   const topology::SlotMap& slot_map(uint32_t machine) const { return *machines_[machine].slot_map; }
   audit::Trail& trail(uint32_t machine);  // The process must run. It keeps its trail only in memory.
   bool running(uint32_t machine) const { return machines_[machine].process != nullptr; }
@@ -286,6 +290,7 @@ class World {
     Bytes users;                                         // on its disk
     std::unique_ptr<Process> process;
     std::shared_ptr<topology::SlotMap> slot_map;
+    std::shared_ptr<topology::SentinelMap> sentinel_map;
     std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
     bool paused = false, mute = false;
     bool joins = false;  // it has come with a later file

@@ -44,6 +44,9 @@ struct World::Process final : EventLog {
     if (world.options_.has_cluster_ports)
       config.host.slot_map = world.machines_[machine].slot_map = std::make_shared<topology::SlotMap>(
           topology::SlotMap::Member{config.self, {"localhost", raw(config.self)}}, world.options_.partitions);
+    if (world.options_.has_cluster_ports)
+      config.host.sentinel_map = world.machines_[machine].sentinel_map =
+          std::make_shared<topology::SentinelMap>(config.host.slot_map->members.front());
     config.host.interpreter = world.interpreter_;
     config.host.keep_file = [&kept = world.machines_[machine].kept](const topology::Revision& revision) {
       kept = std::make_shared<topology::Revision>(revision);

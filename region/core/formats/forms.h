@@ -58,6 +58,7 @@ enum class Feature : uint8_t {
   omitted_sources = 15,  // Forwarded requests and bundles do not repeat the sources of scripts (rule 23).
   // Nodes refuse a topology from a command that would drop the settings of the change feed (rule 22).
   checked_proposals = 15,
+  sentinels = 15,      // A node without a cluster port announces what it leads, too (rule 56).
   inviters = 15,       // An invitation names the key that has made it (rule 62).
   command_rules = 15,  // Users have ACL rules on commands (rule 61).
   list_versions = 15,  // Reads show one of the lists that regions have written whole (rule 68).

@@ -471,7 +471,14 @@ struct Leads {
   bool withdraws = false;                                // The sender wants neither clients nor partitions.
   bool knows_withdrawal = false;                         // The sender has heard the same from the receiver.
   std::vector<std::pair<PartitionId, uint64_t>> epochs;  // the sender's latest epoch numbers, by partition
-  void fields(auto& io) { io(number, host, port, withdraws, knows_withdrawal, epochs); }
+  // Sentinel clients reach the sender at this address. With Feature::sentinels, `port` may be 0 for none.
+  Bytes resp_host = {};
+  uint32_t resp_port = 0;
+  bool takes_clients = false;
+  void fields(auto& io) {
+    io(number, host, port, withdraws, knows_withdrawal, epochs);
+    io.behind(resp_port != 0, resp_host, resp_port, takes_clients);
+  }
 };
 // Asks the other nodes of the region for script sources (script_lookups.h).
 struct AskScripts {

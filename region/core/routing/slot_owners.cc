@@ -30,9 +30,11 @@ void SlotOwners::on(NodeNumber from, uint32_t process, const Leads& leads) {
   Peer& peer = *peers_.find(from);
   if (!peer.local || peer.speaks != process || !topology::is_host(leads.host) || leads.port > UINT16_MAX)
     return;
+  if (leads.resp_port != 0 && (!topology::is_host(leads.resp_host) || leads.resp_port > UINT16_MAX)) return;
   Heard& heard = heard_[from];
   if (heard.process == process && leads.number <= heard.leads.number) return;
-  has_new_claims_ |= heard.process != process || heard.leads.epochs != leads.epochs;
+  has_new_claims_ |= heard.process != process || heard.leads.epochs != leads.epochs ||
+                     heard.leads.takes_clients != leads.takes_clients;
   heard = {process, leads};
   if (std::exchange(peer.withdraws, leads.withdraws) != leads.withdraws) told_.erase(from);
   if (has_new_claims_ || leads.withdraws || own_.withdraws) tick();
@@ -50,17 +52,22 @@ const Leads* SlotOwners::leads_of(NodeNumber node) const {
 void SlotOwners::tick() {
   std::erase_if(heard_, [this](const auto& heard) { return node_.peers.find(heard.first) == nullptr; });
   SlotMap* map = node_.host.slot_map.get();
-  if (map == nullptr) return;
+  topology::SentinelMap* sentinels = node_.host.sentinel_map.get();
+  if (map == nullptr && sentinels == nullptr) return;
   View view;
   update_own_leads(view);
   look_at_peers(view);
+  if (sentinels != nullptr) offer_to_sentinels(view);
   if (std::exchange(has_new_claims_, false) || view != view_) {
     view_ = std::move(view);
-    assign(*map);
-    list_absent(*map);
-    note_owners(*map);
+    if (sentinels != nullptr) assign(*sentinels);
+    if (map != nullptr) {
+      assign(*map);
+      list_absent(*map);
+      note_owners(*map);
+    }
   }
-  expire_owners(*map);
+  if (map != nullptr) expire_owners(*map);
   announce();
 }
 
@@ -68,6 +75,7 @@ void SlotOwners::update_own_leads(View& view) {
   const bool withdraws = node_.host.withdraws || node_.leaving || node_.unneeded ||
                          node_.configurations.protection().refuses_clients();
   bool has_changed = std::exchange(own_.withdraws, withdraws) != withdraws;
+  if (!node_.host.slot_map && node_.peers.all().empty()) return;  // Nobody needs the claims.
   coordinators_.each([&](const Coordinator& coordinator) {
     if (!coordinator.active() || coordinator.deposed()) return;
     const PartitionId id = view.led.emplace_back(coordinator.term().partition.id);
@@ -89,9 +97,13 @@ void SlotOwners::look_at_peers(View& view) const {
     const Leads* leads = leads_of(number);
     has_heard_all = has_heard_all && leads != nullptr;
     is_withdrawal_known = is_withdrawal_known && (leads == nullptr || leads->knows_withdrawal);
-    if (leads != nullptr && !leads->withdraws && !peer.joining && !peer.leaving)
+    const bool wants_clients = leads != nullptr && !leads->withdraws && !peer.joining && !peer.leaving;
+    if (wants_clients && leads->takes_clients) view.serving.push_back(number);
+    const auto heard = heard_.find(number);
+    if (heard != heard_.end() && heard->second.leads.port == 0) continue;
+    if (wants_clients)
       view.others.push_back(number);
-    else if (heard_.contains(number) || !peer.up || peer.joining)
+    else if (heard != heard_.end() || !peer.up || peer.joining)
       view.absent.push_back(number);
   }
   view.revision = node_.revision.number;
@@ -110,28 +122,63 @@ void SlotOwners::look_at_peers(View& view) const {
       own_.withdraws && !view.others.empty() && (is_withdrawal_known || canary("withdraws_unheard"));
 }
 
+// A node cannot tell which of its clients have asked a Sentinel, so each stopping node sends them elsewhere.
+void SlotOwners::offer_to_sentinels(View& view) {
+  const bool takes_clients =
+      !view.is_down && !own_.withdraws && (!node_.host.stopping || canary("sentinels_name_stopping_node"));
+  if (std::exchange(own_.takes_clients, takes_clients) != takes_clients) told_.clear();
+  if (takes_clients) view.serving.push_back(node_.self);
+}
+
+std::vector<SlotOwners::Claim> SlotOwners::choose_owners(const Candidates& candidates) const {
+  std::vector<Claim> claims(node_.topology.placement.partitions);
+  for (const auto& [number, index] : candidates)
+    for (const auto& [id, epoch] : (index == 0 ? own_ : heard_.at(number).leads).epochs)
+      if (raw(id) < claims.size() && epoch >= claims[raw(id)].epoch) claims[raw(id)] = {index, epoch};
+  for (size_t i = 0; i < claims.size(); ++i)
+    if (claims[i].epoch == 0)
+      claims[i].owner =
+          owner_without_claim(node_.replicas(PartitionId{static_cast<uint16_t>(i)}), candidates, i);
+  return claims;
+}
+
+// A database that is not whole has no single leader. It follows one partition too, so that all nodes agree.
+void SlotOwners::assign(topology::SentinelMap& map) const {
+  map.members.resize(1);
+  for (const auto& [number, heard] : heard_)
+    if (heard.leads.resp_port != 0)
+      map.members.push_back(
+          {{number, {heard.leads.resp_host, static_cast<uint16_t>(heard.leads.resp_port)}}});
+  Candidates candidates;
+  for (size_t i = 0; i < map.members.size(); ++i) {
+    auto& member = map.members[i];
+    member.takes_clients = std::ranges::count(view_.serving, member.number) > 0;
+    if (member.takes_clients) candidates[member.number] = static_cast<uint16_t>(i);
+  }
+  map.has_changed = true;
+  map.primaries.fill(std::nullopt);
+  if (view_.is_down || candidates.empty()) return;
+  const std::vector<Claim> claims = choose_owners(candidates);
+  for (uint8_t database = 0; database < kDatabases; ++database)
+    map.primaries[database] = claims[raw(node_.topology.placement.partition_of_whole(database))].owner;
+}
+
 void SlotOwners::assign(SlotMap& map) const {
   map.members.resize(1);
-  std::map<NodeNumber, uint16_t> candidates;
+  Candidates candidates;
   if (!view_.is_withdrawn) candidates[node_.self] = 0;
   for (const NodeNumber number : view_.others) {
     const Leads& leads = heard_.at(number).leads;
     candidates[number] = static_cast<uint16_t>(map.members.size());
     map.members.push_back({number, {leads.host, static_cast<uint16_t>(leads.port)}});
   }
-  std::vector<uint64_t> highest(map.routes.size());
-  for (const auto& [number, index] : candidates)
-    for (const auto& [id, epoch] : (index == 0 ? own_ : heard_.at(number).leads).epochs) {
-      if (raw(id) >= highest.size() || epoch < highest[raw(id)]) continue;
-      highest[raw(id)] = epoch;
-      map.routes[raw(id)].owner = index;
-    }
+  const std::vector<Claim> claims = choose_owners(candidates);
   bool has_lost = false, has_gained = false;
   for (size_t i = 0; i < map.routes.size(); ++i) {
     const PartitionId id{static_cast<uint16_t>(i)};
     SlotMap::Route& route = map.routes[i];
-    if (highest[i] == 0) route.owner = owner_without_claim(node_.replicas(id), candidates, i);
-    route.redirects = route.owner != 0 && (view_.is_withdrawn || (highest[i] != 0 && !view_.is_new));
+    route.owner = claims[i].owner;
+    route.redirects = route.owner != 0 && (view_.is_withdrawn || (claims[i].epoch != 0 && !view_.is_new));
     route.is_led_here = std::ranges::binary_search(view_.led, id);
     route.is_held_here = std::ranges::count(node_.replicas(id), node_.self) > 0;
     if (route.owner == 0 && !view_.is_down)
@@ -190,17 +237,25 @@ void SlotOwners::expire_owners(SlotMap& map) {
 }
 
 void SlotOwners::announce() {
-  const topology::Address& address = node_.host.slot_map->members.front().address;
+  const Host& host = node_.host;
+  const Feature needed = host.slot_map ? Feature::cluster_port : Feature::sentinels;
   for (const auto& [number, peer] : node_.peers.all()) {
-    if (!peer.local || !peer.up || peer.forms < format_of(Feature::cluster_port)) continue;
+    if (!peer.local || !peer.up || !has_feature(peer, needed)) continue;
     const auto told = told_.find(number);
     if (told != told_.end() && told->second.process == peer.speaks &&
         node_.now.monotonic - told->second.at < (view_.is_new ? Peers::kHeartbeatLocal : kLeadsEvery))
       continue;
     told_[number] = {peer.speaks, node_.now.monotonic};
     ++own_.number;
-    own_.host = address.host;
-    own_.port = address.port;
+    if (host.sentinel_map) {
+      own_.host = own_.resp_host = host.sentinel_map->members.front().address.host;
+      own_.resp_port =
+          has_feature(peer, Feature::sentinels) ? host.sentinel_map->members.front().address.port : 0;
+    }
+    if (host.slot_map) {
+      own_.host = host.slot_map->members.front().address.host;
+      own_.port = host.slot_map->members.front().address.port;
+    }
     own_.knows_withdrawal = peer.withdraws;
     work_.out.send(number, own_);
   }

@@ -1,6 +1,6 @@
 #pragma once
-// Keeps the slot map of the cluster port (docs/internals/replication.md, rule 56). Each node that has the
-// port tells its region the latest epoch under which it has led each partition. The highest such claim owns
+// Keeps the maps for the cluster port and for Sentinel clients (docs/internals/replication.md, rule 56). Each
+// node tells its region the latest epoch under which it has led each partition. The highest such claim owns
 // the partition's slots. Node owns this object.
 //
 // Invariant: redirections form no loop. A process never retracts a claim, so each redirection leads to a
@@ -34,8 +34,9 @@ class SlotOwners {
   };
   // The map depends on these facts, and on the claims.
   struct View {
-    std::vector<NodeNumber> others;  // These nodes want clients.
-    std::vector<NodeNumber> absent;  // These nodes do not, but have or may have a cluster port.
+    std::vector<NodeNumber> others;   // These nodes want clients.
+    std::vector<NodeNumber> absent;   // These nodes do not, but have or may have a cluster port.
+    std::vector<NodeNumber> serving;  // These nodes, which may include this node, want Sentinel clients.
     std::vector<PartitionId> led;
     uint64_t revision = 0;
     bool is_new = true, is_down = true, is_withdrawn = false;
@@ -46,10 +47,20 @@ class SlotOwners {
     Instant until = Instant::never();  // This is set once the node has no slots.
   };
 
+  using Candidates = std::map<NodeNumber, uint16_t>;  // The values are indexes into a map's members.
+  struct Claim {
+    uint16_t owner = 0;
+    uint64_t epoch = 0;  // This is 0 if no candidate has led the partition.
+  };
+
+  // Returns the owner of each partition. Requires: there is a candidate.
+  std::vector<Claim> choose_owners(const Candidates& candidates) const;
   const Leads* leads_of(NodeNumber node) const;
   void update_own_leads(View& view);
   void look_at_peers(View& view) const;
+  void offer_to_sentinels(View& view);
   void assign(topology::SlotMap& map) const;
+  void assign(topology::SentinelMap& map) const;
   void list_absent(topology::SlotMap& map) const;
   void note_owners(const topology::SlotMap& map);
   void expire_owners(topology::SlotMap& map);

@@ -72,6 +72,7 @@ struct Host {
   bool gives_notice = false;
   // The node keeps this map up to date. It is null if the node has no cluster port.
   std::shared_ptr<topology::SlotMap> slot_map;
+  std::shared_ptr<topology::SentinelMap> sentinel_map;  // The node also keeps this map, unless it is null.
   bool withdraws = false;        // The node is about to stop, and gives up its partitions and slots.
   std::string token_key;         // the fingerprint of the token secret, or empty without a secret
   std::string cluster_key;       // the cluster's public key, or empty without a token secret

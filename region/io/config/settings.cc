@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <charconv>
 
+#include "region/resp/cluster/sentinel.h"
 #include "storage/files/error_reason.h"
 #include "topology/document.h"
 #include "topology/names.h"
@@ -67,19 +68,36 @@ std::string read_announced(const Section& section, std::string_view key) {
   return text;
 }
 
-Settings::ClusterPort read_cluster_port(const Section& section) {
-  section.allow({"port", "offset", "announce", "notify_own_keys"});
-  Settings::ClusterPort set{
-      section.number("port", {1, UINT16_MAX}), {}, section.number("offset", {1, UINT16_MAX})};
-  if (set.port && set.offset) section.fail_value("offset", "either port or offset");
-  set.notify_own_keys = section.flag("notify_own_keys").value_or(false);
+Settings::Announced read_announce(const Section& section) {
+  Settings::Announced addresses;
   const topology::Value* announce = section.find("announce");
-  if (announce == nullptr) return set;
+  if (announce == nullptr) return addresses;
   if (announce->kind != topology::Value::Kind::table)
-    set.announce[""] = read_announced(section, "announce");
+    addresses[""] = read_announced(section, "announce");
   else if (const auto by_node = section.table("announce", kAnnounceForm))
     for (const topology::Entry& entry : announce->entries)
-      set.announce[entry.key] = read_announced(*by_node, entry.key);
+      addresses[entry.key] = read_announced(*by_node, entry.key);
+  return addresses;
+}
+
+Settings::ClusterPort read_cluster_port(const Section& section) {
+  section.allow({"port", "offset", "announce", "notify_own_keys"});
+  Settings::ClusterPort set{section.number("port", {1, UINT16_MAX}), read_announce(section),
+                            section.number("offset", {1, UINT16_MAX})};
+  if (set.port && set.offset) section.fail_value("offset", "either port or offset");
+  set.notify_own_keys = section.flag("notify_own_keys").value_or(false);
+  return set;
+}
+
+Settings::Sentinel read_sentinel(const Section& section) {
+  constexpr std::string_view kNames = "service names without blanks, and their databases: { jobs = 1 }";
+  section.allow({"announce", "names"});
+  Settings::Sentinel set{read_announce(section), {}};
+  if (const auto names = section.table("names", kNames))
+    for (const topology::Entry& entry : section.find("names")->entries) {
+      if (!resp::Sentinel::is_service_name(entry.key)) section.fail_value("names", kNames);
+      set.names[entry.key] = static_cast<uint8_t>(names->number(entry.key, {0, kDatabases - 1}).value_or(0));
+    }
   return set;
 }
 
@@ -166,8 +184,8 @@ slow::Limits read_slow_log(const Section& section) {
 
 Settings read_document(const Section& document) {
   Settings settings;
-  document.allow(
-      {"listen", "http", "access", "tls", "scripts", "healing", "replication", "cluster_port", "slowlog"});
+  document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication", "cluster_port",
+                  "slowlog", "sentinel"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
   if (const auto section = document.section("access")) read_access(*section, settings);
@@ -176,6 +194,7 @@ Settings read_document(const Section& document) {
   if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);
   if (const auto section = document.section("slowlog")) settings.slow_log = read_slow_log(*section);
   if (const auto section = document.section("replication")) read_replication(*section, settings);
+  if (const auto section = document.section("sentinel")) settings.sentinel = read_sentinel(*section);
   if (const auto section = document.section("cluster_port"))
     settings.cluster_port = read_cluster_port(*section);
   return settings;
@@ -211,6 +230,16 @@ ListenAddresses listen_addresses(const std::vector<std::string>& set, const topo
   return out;
 }
 
+Result<topology::Address> announced_address(const Settings::Announced& announce, const std::string& section,
+                                            const topology::Node& self, uint16_t port) {
+  if (announce.empty()) return topology::Address{self.resp.host, port};
+  for (const auto& [name, text] : announce)
+    if (name.empty() || name == self.name)
+      if (auto address = parse_announced(text, self.name, port)) return *std::move(address);
+  return {Errc::invalid, "found no address for " + self.name + " in announce under [" + section +
+                             "], expected " + std::string(kAnnounceForm)};
+}
+
 Result<ClusterPortAddresses> addresses_of(const Settings::ClusterPort& set, const Settings::Listen& listen,
                                           const topology::Node& self) {
   const uint64_t port =
@@ -219,13 +248,8 @@ Result<ClusterPortAddresses> addresses_of(const Settings::ClusterPort& set, cons
     return {Errc::invalid, "found the cluster port " + std::to_string(port) +
                                ", expected a port of its own up to 65535; set port under [cluster_port]"};
   const topology::Address usual{self.resp.host, static_cast<uint16_t>(port)};
-  std::optional<topology::Address> announced;
-  if (set.announce.empty()) announced = usual;
-  for (const auto& [name, text] : set.announce)
-    if (name.empty() || name == self.name) announced = parse_announced(text, self.name, usual.port);
-  if (!announced)
-    return {Errc::invalid, "found no address for " + self.name +
-                               " in announce under [cluster_port], expected " + std::string(kAnnounceForm)};
+  const auto announced = announced_address(set.announce, "cluster_port", self, usual.port);
+  if (!announced) return announced.error();
   return ClusterPortAddresses{listen_addresses(listen.cluster.empty() ? listen.resp : listen.cluster, usual),
                               *announced};
 }

@@ -30,10 +30,11 @@ struct Settings {
     std::vector<std::string> resp, http, client, peer, ring;
     std::vector<std::string> cluster = {};  // An empty list means the addresses of `resp`.
   } listen;
+  // Holds "HOST" or "HOST:PORT" by node name. The empty name stands for all nodes.
+  using Announced = std::map<std::string, std::string>;
   struct ClusterPort {
     std::optional<uint64_t> port;
-    // Holds "HOST" or "HOST:PORT" by node name. The empty name stands for all nodes.
-    std::map<std::string, std::string> announce;
+    Announced announce;
     std::optional<uint64_t> offset = {};  // Without `port`, the port is this far above the Redis port.
     bool notify_own_keys = false;  // Each node reports only its own keyspace events, as in Redis Cluster.
   };
@@ -59,7 +60,15 @@ struct Settings {
   bool wait_for_clocks = true;   // whether a node that cannot know the time refuses to guess it
   std::string text = {};         // the whole file, which the node passes on to machines that join
   slow::Limits slow_log = {};
+  struct Sentinel {
+    Announced announce;
+    std::map<std::string, uint8_t> names;  // Maps further service names to their databases.
+  } sentinel = {};
 };
+
+// Returns the address at which clients reach the node's `port`. An error names the settings' `section`.
+Result<topology::Address> announced_address(const Settings::Announced& announce, const std::string& section,
+                                            const topology::Node& self, uint16_t port);
 
 // Fails with Errc::invalid and the message "FILE:LINE:COLUMN: found ..., expected ...".
 Result<Settings> parse_settings(std::string_view toml, std::string_view file_name);

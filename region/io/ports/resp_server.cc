@@ -12,6 +12,7 @@
 
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
+#include "region/resp/cluster/sentinel.h"
 
 namespace atolldb::region {
 namespace {
@@ -328,6 +329,9 @@ void RespServer::tick(Instant now) {
   now_ = now;
   if (!slowed_.empty()) resume_slowed(now);
   if (pipelines_until_) stop_finished_pipelines();
+  if (node_.sentinel != nullptr && node_.sentinel->map().has_changed)
+    for (const pubsub::Message& message : node_.sentinel->take_switches(*node_.subscriptions))
+      deliver(message);
   if (now < next_tick_) return;
   next_tick_ = now + kTick;
   counted_.commands_a_second = counted_.commands - std::exchange(commands_before_, counted_.commands);

@@ -5,7 +5,6 @@
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
-#include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
 namespace {
@@ -31,11 +30,6 @@ std::vector<std::vector<SlotRange>> slot_ranges_by_member(const Node& node) {
   std::vector<std::vector<SlotRange>> ranges(node.slot_map->members.size());
   for (const SlotRange& range : slot_ranges(node)) ranges[range.owner].push_back(range);
   return ranges;
-}
-
-// Node numbers are never reused, so the id lasts for the node's life.
-Bytes member_id(const Node& node, const SlotMap::Member& member) {
-  return script_digest(node.cluster + " " + std::to_string(raw(member.number)));
 }
 
 // A client that believed the map of a lonely node would send all its commands there.

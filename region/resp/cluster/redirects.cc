@@ -51,6 +51,10 @@ bool may_redirect_queued(const Session& session) {
 
 }  // namespace
 
+Bytes member_id(const Node& node, const topology::SlotMap::Member& member) {
+  return script_digest(node.cluster + " " + std::to_string(raw(member.number)));
+}
+
 // A connection that has read the map is judged by that map. Shortly after a handover, the commands allow for
 // outdated maps on all machines.
 bool has_outdated_machine(const Session& session, const Node& node) {

@@ -33,6 +33,9 @@ inline bool has_just_lost_slots(const Node& node) {
 // Returns whether the client's machine has last read a map that lacks one of the present owners.
 bool has_outdated_machine(const Session& session, const Node& node);
 
+// Node numbers are never reused, so the id lasts for the node's life.
+Bytes member_id(const Node& node, const topology::SlotMap::Member& member);
+
 // Redis writes IPv6 addresses without brackets.
 inline std::string host_and_port(const topology::Address& address) {
   return address.host + ":" + std::to_string(address.port);

@@ -15,6 +15,7 @@ using enum KeySpec::Purpose;
 std::span<const Command> connection_commands();
 std::span<const Command> client_commands();
 std::span<const Command> cluster_commands();
+std::span<const Command> sentinel_commands();
 std::span<const Command> pubsub_commands();
 std::span<const Command> server_commands();
 std::span<const Command> memory_commands();
@@ -43,13 +44,13 @@ std::span<const Command> acl_commands();
 std::span<const Command> atoll_commands();  // what Redis has no words for
 
 inline constexpr std::array kCommandGroups{
-    connection_commands, client_commands, server_commands,         memory_commands,
-    key_commands,        expiry_commands, bitmap_commands,         hyperloglog_commands,
-    lcs_commands,        geo_commands,    string_commands,         set_commands,
-    hash_commands,       zset_commands,   zset_combining_commands, list_commands,
-    blocking_commands,   stream_commands, transaction_commands,    script_commands,
-    acl_commands,        atoll_commands,  pubsub_commands,         copy_commands,
-    dump_commands,       sort_commands,   wait_commands,           cluster_commands,
-    slowlog_commands};
+    connection_commands, client_commands,  server_commands,         memory_commands,
+    key_commands,        expiry_commands,  bitmap_commands,         hyperloglog_commands,
+    lcs_commands,        geo_commands,     string_commands,         set_commands,
+    hash_commands,       zset_commands,    zset_combining_commands, list_commands,
+    blocking_commands,   stream_commands,  transaction_commands,    script_commands,
+    acl_commands,        atoll_commands,   pubsub_commands,         copy_commands,
+    dump_commands,       sort_commands,    wait_commands,           cluster_commands,
+    slowlog_commands,    sentinel_commands};
 
 }  // namespace atolldb::resp

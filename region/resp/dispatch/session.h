@@ -95,11 +95,14 @@ struct NodeFigures {
   double cpu_user_seconds = 0, cpu_system_seconds = 0;
 };
 
+class Sentinel;
+
 struct Node {
   std::string name, region, cluster, version, topology_file;
   uint16_t port = 0, cluster_port = 0;
   std::shared_ptr<const topology::SlotMap> slot_map;  // This is null without a cluster port.
   std::shared_ptr<ShownMaps> shown_maps = std::make_shared<ShownMaps>();
+  Sentinel* sentinel = nullptr;    // If this is set, it outlives the connections.
   bool notifies_own_keys = false;  // Subscribers at the cluster port get only this node's keyspace events.
   uint64_t pid = 0;
   std::string run_id;  // These 40 hexadecimal digits differ for each start of a node.

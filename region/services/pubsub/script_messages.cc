@@ -59,6 +59,7 @@ BytesView Grant::command_rules_of(const region::Request& request) {
 }
 
 bool Grant::allows(BytesView channel) const {
+  if (region::is_sentinel_channel(channel)) return false;
   crdt::Reader reader(list_);
   if (reader.try_nil()) reader.bin();
   while (reader.ok() && !reader.at_end()) {
