@@ -34,6 +34,8 @@ test('model sorted sets', python, args: [files('zset_model.py')], suite: specifi
 test('model first TTL', python, args: [files('first_ttl_model.py')], suite: specifications, timeout: 120)
 test('model basis', python, args: [files('basis_model.py')], suite: specifications, timeout: 120)
 test('model kept TTLs', python, args: [files('kept_ttl_model.py')], suite: specifications, timeout: 120)
+test('model extents', python, args: [files('extent_model.py')], suite: specifications, timeout: 120)
+test('model extents, deeper', python, args: [files('extent_model.py'), '--deep'], suite: ['long'], timeout: 300)
 test('model sketches', python, args: [files('sketch_model.py')], suite: specifications, timeout: 120)
 test('model arrivals', python, args: [files('arrival_model.py')], suite: specifications, timeout: 120)
 test('model list versions', python, args: [files('list_versions_model.py')], suite: specifications, timeout: 120)
