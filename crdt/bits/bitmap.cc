@@ -85,6 +85,16 @@ std::optional<std::vector<BitField>> BitField::decode_all(BytesView fields) {
   return out;
 }
 
+std::pair<size_t, size_t> byte_range(size_t length, int64_t first, int64_t last) {
+  const auto size = static_cast<int64_t>(length);
+  if (first < 0 && last < 0 && first > last) return {};
+  if (first < 0) first = std::max<int64_t>(0, first + size);
+  if (last < 0) last = std::max<int64_t>(0, last + size);
+  last = std::min(last, size - 1);
+  if (first > last) return {};
+  return {static_cast<size_t>(first), static_cast<size_t>(last - first + 1)};
+}
+
 uint64_t count_ones(BytesView bitmap, uint64_t first, uint64_t end) {
   uint64_t ones = 0;
   for (uint64_t at = first; at < end; ++at) {

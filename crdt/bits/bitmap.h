@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "crdt/base/bytes.h"
@@ -34,6 +35,10 @@ struct BitField {
   void append_to(Bytes& fields) const;
   static std::optional<std::vector<BitField>> decode_all(BytesView fields);
 };
+
+// Returns the offset and size of the bytes that GETRANGE selects. Negative indexes count from the string's
+// end.
+std::pair<size_t, size_t> byte_range(size_t length, int64_t first, int64_t last);
 
 // These take the bits from `first` up to, but not including, `end`. Requires: the bitmap has these bits.
 uint64_t count_ones(BytesView bitmap, uint64_t first, uint64_t end);

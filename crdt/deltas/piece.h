@@ -49,7 +49,7 @@ struct PieceItem {
 // A string, or up to kPieceItemsMax members or fields of a collection.
 struct Piece {
   // On the wire: never renumber.
-  enum class Kind : uint8_t { string = 1, set = 2, map = 3, zset = 4, list = 5, stream = 6 };
+  enum class Kind : uint8_t { string = 1, set = 2, map = 3, zset = 4, list = 5, stream = 6, extents = 7 };
   // On the wire: never renumber. Only pieces that are `shown` can be put back.
   enum class State : uint8_t {
     shown = 0,
@@ -94,9 +94,10 @@ enum class PutBackResult : uint8_t {
   // Something was written, and siblings are still missing, because an update holds one value of a string or
   // field. Send the piece again, with the mode `missing` in place of `replace`.
   again = 2,
-  differs = 3,     // nothing was written, because the key has other content, which stays
-  expired = 4,     // nothing was written, because the piece has expired
-  other_list = 5,  // nothing was written to another list, and no further piece of the key may be sent
+  differs = 3,  // nothing was written, because the key has other content, which stays
+  expired = 4,  // nothing was written, because the piece has expired
+  other_list =
+      5,  // nothing was written to another list or string, and no further piece of the key may be sent
 };
 
 struct PutBack {
@@ -109,6 +110,7 @@ struct PutBack {
   // - A stream has its consumer groups here, which a backup holds only behind all entries. They tell the
   //   existing groups which entries of this piece they have delivered before.
   // - A list has one item here, whose name is a row id of the saved version, or empty if the list had none.
+  // - A string in extents (extent_items.h) has one item here, whose name is a hash of the string's content.
   std::vector<PieceItem> context_items = {};
   friend bool operator==(const PutBack&, const PutBack&) = default;
   // The request itself names the key, because rights and routing depend on it.

@@ -2,8 +2,10 @@
 #include "crdt/replica/conflicts.h"
 
 #include <algorithm>
+#include <set>
 
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/key_state.h"
 
@@ -60,6 +62,7 @@ Result<Mutation> uncover(const KeyState& key, const Collection& hidden, const Wr
   Delta delta = key.remove_value(request.dot);
   key.leave_timers(*find_part(delta, string_row()));  // These timers apply to the uncovered collection.
   std::ranges::move(value_type().journal_unseen(key, request), std::back_inserter(delta.parts));
+  remove_layers_of_heads(key, key.string(), delta);
   size_t items = 0;
   for (const Collection& before : kCollections) {
     if (before.tag >= hidden.tag || !key.holds(before)) continue;
@@ -85,6 +88,12 @@ Result<Mutation> uncover(const KeyState& key, const Collection& hidden, const Wr
 std::vector<Conflict> conflicts_at(const Replica& replica, KeyView key, const RowName& place) {
   if (place.tag == RowTag::string) return conflicts_of_key(KeyState(replica, key, KeyState::to_read));
   std::vector<Conflict> out;
+  if (place.tag == RowTag::extent) {
+    for (const ExtentLoss& loss :
+         ExtentLosses(KeyState(replica, key, KeyState::to_read)).at(slot_in(place.id)))
+      out.push_back(lost_conflict(loss.record(), {}));
+    return out;
+  }
   const KeyRows rows(replica, key);
   if (is_item(place.tag)) {
     const std::optional<Row> item = rows.get(place);
@@ -103,10 +112,13 @@ std::vector<Conflict> conflicts_at(const Replica& replica, KeyView key, const Ro
 // Expired values count as conflicts, too, because their TTL may still be extended. The exception is values
 // that had expired before the key's value was written. An extension of their TTL changes the string row,
 // which causes the key to be examined again.
-bool in_conflict(const Replica& replica, KeyView key, const RowName& place) {
+bool in_conflict(const Replica& replica, KeyView key, const RowName& place, bool* has_item_rows) {
   const ReadTime::Rewound any(replica.read_time());
+  if (place.tag == RowTag::extent)
+    return ExtentLosses(KeyState(replica, key, KeyState::to_read)).has_any_at(slot_in(place.id));
   if (place.tag == RowTag::string) {
     const KeyState state(replica, key, KeyState::to_find_conflicts);
+    if (has_item_rows != nullptr) *has_item_rows = state.has_item_rows();
     if (!hides_anything(state)) return false;
     const uint64_t renewed_ms = renewal_of(state);
     if (renewed_ms == 0) return true;
@@ -196,12 +208,16 @@ ConflictPlaces find_conflicts(const Replica& replica, BytesView from, BytesView 
     }
     const CollectionType& items = collection_type(tag);
     Bytes behind = tag_end(prefix, tag), rest;
+    std::set<uint64_t> slots;
+    const bool has_layers = tag == RowTag::extent && stored_layers(KeyRows(replica, key)).size() > 1;
     const auto visit = [&](BytesView row_key, BytesView bytes) {
       if (out.looked_at++ >= rows_max) {
         rest = row_key;
         return false;
       }
-      if (items.is_plain(bytes)) return true;
+      if (tag == RowTag::extent && (has_layers || !items.is_plain(bytes)))
+        slots.insert(slot_in(without_layer(name_in(row_key)).id));
+      if (tag == RowTag::extent || items.is_plain(bytes)) return true;
       const RowName name = name_in(row_key);
       Row row = decode_stored(name, bytes);
       replica.sweeps().strip(prefix, name, row);
@@ -209,6 +225,9 @@ ConflictPlaces find_conflicts(const Replica& replica, BytesView from, BytesView 
       return true;
     };
     replica.rows().walk(out.next, behind, std::cref(visit));
+    if (tag == RowTag::extent) slots.insert(kReachSlot);
+    for (const uint64_t slot : slots)
+      if (in_conflict(replica, key, extent_row(0, slot))) out.places.emplace_back(key, extent_row(0, slot));
     out.next = rest.empty() ? behind : rest;
   }
   return out;

@@ -10,7 +10,8 @@
 
 namespace atolldb::crdt {
 
-bool in_conflict(const Replica& replica, KeyView key, const RowName& place);
+// For the string row, the function also sets `has_item_rows`, if that is given.
+bool in_conflict(const Replica& replica, KeyView key, const RowName& place, bool* has_item_rows = nullptr);
 std::vector<Conflict> conflicts_at(const Replica& replica, KeyView key, const RowName& place);
 
 struct ConflictPlaces {

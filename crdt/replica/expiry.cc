@@ -9,6 +9,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/journal.h"
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
@@ -20,7 +21,6 @@ namespace {
 
 // Limits the total size of the expired siblings that a row keeps besides its oldest and its newest.
 constexpr size_t kExpiredSiblingBytesMax = 256U << 10;
-constexpr uint64_t kExpiryRecordMs = uint64_t{7} * 24 * 3'600'000;
 
 bool deletes_key(const Delta& delta) {
   return !delta.parts.empty() && delta.parts.front().name.tag == RowTag::header;
@@ -204,7 +204,7 @@ void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
   const bool is_renewed = key.expired() || has_passed_timers(key);
   std::vector<RowName> incremented;
   for (Part& part : delta.parts) {
-    if (part.name.tag == RowTag::journal) continue;
+    if (part.name.tag == RowTag::journal || part.name.tag == RowTag::extent) continue;
     if (part.name.tag == RowTag::string) leave_expired(key, string, part);
     if (part.name.tag == RowTag::total && part.live.empty() && key.altered())
       leave_expired_sum(key, key.stored(part.name), actor_of(part.name), part);
@@ -281,7 +281,7 @@ bool depends_on_closed_timers(const KeyState& key, Row string) {
 // Computes which totals and items a new timer applies to. The new timer supersedes the timers in `replaced`.
 TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced, const Actor& own) {
   TimerScope scope;
-  if (!key.has_value()) scope.seen = key.clock();
+  if (!key.has_value() || std::ranges::any_of(key.string().live, &Live::is_head)) scope.seen = key.clock();
   scope.trusts_marks = !key.has_value() && key.replica().origin().records_basis;
   const auto renews = [](const Timer* timer) { return timer->scope && timer->scope->renews; };
   scope.renews = replaced.empty() ? has_passed_timers(key) : std::ranges::all_of(replaced, renews);
@@ -358,7 +358,7 @@ void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& 
 
 size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored, const Live& l,
                      Delta& delta) {
-  if (l.until_ms <= key.replica().time() || canary("expiry_not_journalled")) return 0;
+  if (l.is_head() || l.until_ms <= key.replica().time() || canary("expiry_not_journalled")) return 0;
   JournalRecord record = data_type(name.tag).record(stored, l);
   record.until_ms = std::min(l.until_ms, key.replica().time() + kExpiryRecordMs);
   if (find_part(delta, name_of(record)) != nullptr) return 0;
@@ -391,7 +391,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   bool adds = false;  // True if the delta adds a total or an item.
   bool increments = false;
   for (Part& part : delta.parts) {
-    if (part.name.tag == RowTag::journal) continue;
+    if (part.name.tag == RowTag::journal || part.name.tag == RowTag::extent) continue;
     if (part.name.tag == RowTag::field) leave_field_timers(key, part);
     for (Live& l : part.live) {
       if (l.standing || l.is_field_timer) continue;
@@ -418,6 +418,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   if (with_context && overwrites) leave_extensions(key, string, *find_part(delta, string_row()));
   if (overwrites) leave_early_timers(key, *find_part(delta, string_row()));
   if (renews) keep_anchors(key, string, delta);
+  if (overwrites) remove_layers_of_heads(key, string, delta);
   if (replica.origin().records_basis && (!string.timers.empty() || key.has_item_rows()))
     close_early_timers(key, string, delta);
 }

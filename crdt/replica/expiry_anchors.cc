@@ -77,6 +77,7 @@ bool may_have_dependents(const KeyState& key, const Timer& timer, bool if_large 
     return !found && left > 0;
   };
   const auto search = [&](RowTag tag) {
+    if (tag == RowTag::extent) return false;
     const auto life = is_item(tag) ? replica.counts().new_life(replica, key.prefix(), tag) : nullptr;
     if (life == nullptr || life->may_outlive(timer)) key.walk_stored(tag, std::cref(visit));
     return found || left == 0;
@@ -153,7 +154,7 @@ void mark_if_emptied(const Replica& replica, Delta& delta) {
     return;
   const auto is_of_item = [](const Part& part) { return is_item(part.name.tag); };
   const auto first = std::ranges::find_if(delta.parts, is_of_item);
-  if (first == delta.parts.end() || type_of(first->name.tag) == Type::stream) return;
+  if (first == delta.parts.end() || type_of(first->name.tag) >= Type::stream) return;
   const RowTag tag = first->name.tag;
   const KeyRows key(replica, delta.key);
   if (replica.dated() && key.lifetimes().items_ended_at() != 0) return;

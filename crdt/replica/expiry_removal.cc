@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/rows/field_index.h"
 
 namespace atolldb::crdt {
@@ -89,14 +90,18 @@ class Removal {
   // Removes the key's expired values and timers. It examines only `items_max` items of each collection,
   // unless a timer of the collection has expired.
   void take_values(size_t items_max) {
+    // A clear would take the orphans, whose heads may still be on their way.
+    const bool is_whole =
+        from_ms_ == 0 && key_.type() == Type::none && !ExtentLosses(key_).has_hidden_layers();
+    if (from_ms_ == 0 && !take_layers(is_whole)) return;
     take_row(string_row(), string_);
     take_rows(RowTag::total, SIZE_MAX);
-    const bool is_whole = from_ms_ == 0 && key_.type() == Type::none;
     const bool has_all_fields = from_ms_ == 0 && key_.has_item_rows() && take_due_fields();
     if (key_.has_item_rows() && !(is_whole && needs_no_item_records())) {
       const bool has_ended = key_.lifetimes().items_ended_at() != 0;
       for (const Collection& one : kCollections)
-        if (one.tag != RowTag::field || !has_all_fields) take_rows(one.tag, has_ended ? SIZE_MAX : items_max);
+        if (one.tag != RowTag::extent && (one.tag != RowTag::field || !has_all_fields))
+          take_rows(one.tag, has_ended ? SIZE_MAX : items_max);
     }
     const bool is_last_portion = !is_full();
     if (is_last_portion)
@@ -144,6 +149,22 @@ class Removal {
            std::ranges::all_of(kCollections, [&](const Collection& one) {
              return replica_.counts().have_expired(replica_, key_.prefix(), one.tag);
            });
+  }
+
+  // Removes the extents of expired heads, unless this update will clear the key. Returns false if the heads
+  // have to stay for a further portion.
+  bool take_layers(bool is_whole) {
+    const auto has_other_items = [this](const Collection& one) {
+      return one.tag != RowTag::extent && key_.has_items_at_any_time(one.tag);
+    };
+    for (const Live& l : string_.live) {
+      if (!l.is_head() || !is_due(key_.lifetimes().expiry_of(RowTag::string, string_, l).until_ms)) continue;
+      const bool clears = is_whole && std::ranges::none_of(kCollections, has_other_items);
+      take_expired_layer(key_, l, clears ? std::nullopt : std::optional(kItemsOfPortion), delta_);
+      removes_any_ = true;
+      if (is_full()) return false;
+    }
+    return true;
   }
 
   // Leaves the expired rows in place on which unexpired items depend, and looks at them again a day later.
@@ -289,6 +310,7 @@ class Removal {
         }
         continue;
       }
+      if (l.is_head() && from_ms_ != 0) continue;
       const bool continues_life = !l.earlier.empty() && l.earlier.front().until_ms <= from_ms_;
       if (remaining_ && (may_be_extended_ || continues_life) && !expiry.is_concurrent &&
           remaining_->has_passed(remaining_->expiry_of(name.tag, row, l).until_ms))
@@ -369,7 +391,8 @@ Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot, Idl
     if (relies_on_expired(key, timer))
       return {std::nullopt, std::min(timer.until_ms, (replica.time() / kLookAgainMs + 2) * kLookAgainMs)};
   for (const Collection& one : kCollections) {
-    if (!one.has_values || !key.has_item_rows() || key.type() != Type::none) continue;
+    if (!one.has_values || one.tag == RowTag::extent || !key.has_item_rows() || key.type() != Type::none)
+      continue;
     if (replica.named_items().find(tag_begin(key.prefix(), one.tag)) != nullptr)
       continue;  // Few items of this collection hold totals, so one clear can list them all.
     if (key.lifetimes().items_ended_at() != 0 &&

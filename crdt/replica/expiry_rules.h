@@ -8,6 +8,9 @@
 
 namespace atolldb::crdt {
 
+// The journal keeps a value for this long if a concurrent EXPIRE has ended the value.
+inline constexpr uint64_t kExpiryRecordMs = uint64_t{7} * 24 * 3'600'000;
+
 // -- expiry.cc
 
 // Whether the sibling `named`, to which a timer applies, may still arrive and has not been overwritten here.

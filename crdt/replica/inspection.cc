@@ -1,6 +1,7 @@
 #include "crdt/replica/inspection.h"
 
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/extent_string.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 
@@ -10,6 +11,15 @@ namespace {
 
 // Once the listed items have this many bytes in long names, further items are only counted.
 constexpr size_t kListedNameBytes = 16U << 20;
+
+void inspect_heads(const KeyRows& key, const std::vector<Live>& heads, Inspection& out) {
+  for (const Live& head : heads) {
+    const ExtentString string(key, std::vector{layer_of(head)});
+    Sibling& sibling = *std::ranges::find(out.siblings, head.dot, &Sibling::dot);
+    sibling.length = string.length();
+    sibling.value = string.bytes(0, kWholeStringBytesMax);
+  }
+}
 
 void inspect_record(const Row& row, Inspection& out) {
   JournalRecord record = stored_record(row);
@@ -26,6 +36,7 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
   const Bytes prefix = key_prefix(replica.place_of(key), key);
   size_t item_rows = 0, item_bytes = 0, name_bytes = 0;
   bool stopped_in_set = false;
+  std::vector<Live> heads;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowName name = name_in(row_key);
     if (is_item(name.tag)) {
@@ -42,7 +53,8 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
     out.context.join(row.context);
     for (const Timer& timer : row.timers) out.timers.emplace_back(timer.dot, timer.until_ms);
     if (row.live.empty()) return true;
-    if (out.type == Type::none) out.type = type_of(name.tag);
+    std::ranges::copy_if(row.live, std::back_inserter(heads), &Live::is_head);
+    if (out.type == Type::none) out.type = key_type_of(name.tag);
     if (name_bytes >= kListedNameBytes) items_max = 0;
     if (is_item(name.tag) && row.subject.size() > kShortElementBytesMax) name_bytes += row.subject.size();
     if (name.tag == RowTag::journal)
@@ -56,6 +68,7 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
     item_rows = item_bytes = 0;
     replica.rows().walk(tag_end(prefix, RowTag::element), key_end(prefix), std::cref(visit));
   }
+  inspect_heads(KeyRows(replica, key), heads, out);
   if (out.is_partial && out.type == Type::none) out.type = replica.type(key);
   return out;
 }

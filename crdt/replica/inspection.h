@@ -24,6 +24,8 @@ struct Sibling {
   Hlc hlc;
   Bytes value;
   uint64_t until_ms = kNever;  // the expiry time that the value was written with
+  // A string in extents has a length, and `value` holds only its beginning.
+  std::optional<uint64_t> length = {};
 };
 
 struct RunningTotal {
@@ -58,7 +60,8 @@ struct Inspection {
   std::vector<std::pair<Bytes, std::vector<Dot>>> elements;  // the first members of a set, with dots
   uint64_t element_count = 0;
   std::vector<InspectedField> fields;  // the first items with values
-  uint64_t field_count = 0;
+  uint64_t field_count = 0, extent_count = 0;
+  uint64_t extent_hash = 0;                      // This hash covers the counted extents.
   std::vector<Overwritten> journal;              // values that were overwritten unseen
   std::vector<std::pair<Dot, uint64_t>> timers;  // the dot and expiry time of each EXPIRE or PERSIST
   DotSet context;                                // the union of the retained contexts of the key's rows

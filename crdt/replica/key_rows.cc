@@ -29,7 +29,7 @@ void KeyRows::walk_range(RowTag tag, BytesView after, BytesView up_to, const Row
   Bytes begin = tag_begin(prefix_, tag);
   if (!after.empty()) begin.append(after).push_back('\0');
   Rows& rows = replica_.rows();
-  const bool dated = replica_.dated();
+  const bool dated = replica_.dated() && tag != RowTag::extent;
   const Bytes end = up_to.empty() ? tag_end(prefix_, tag) : tag_begin(prefix_, tag).append(up_to) + '\0';
   const auto walk_live = [&](const Rows::Visitor& each) {
     kBack ? rows.walk_live_back(prefix_, begin, end, each) : rows.walk_live(prefix_, begin, end, each);

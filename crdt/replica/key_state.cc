@@ -12,6 +12,7 @@
 #include "crdt/encoding/sizes.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/row_codec.h"
 
@@ -65,7 +66,8 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
     }
     if (is_item(tag)) {
       has_item_rows_ = true;
-      if (sweeping) return false;
+      if (tag == RowTag::extent) first_item_tag = tag;
+      if (sweeping || tag == RowTag::extent) return false;
       first_item_tag = tag;
       if (!holds_live(bytes)) return false;
       has_lasting_item_ = !replica.dated() || (string_.row.timers.empty() && !is_dated(bytes));
@@ -107,7 +109,7 @@ void KeyState::apply_time() {
 
 void KeyState::find_first_collection(RowTag from) {
   for (const Collection& collection : kCollections) {
-    if (collection.tag < from || !has_items(collection.tag)) continue;
+    if (collection.tag < from || collection.tag == RowTag::extent || !has_items(collection.tag)) continue;
     first_collection_ = &collection;
     return;
   }
@@ -233,6 +235,7 @@ Delta KeyState::remove_all(const Dot& dot) const {
 void KeyState::clear_items(const Dot& dot, Delta& delta) const {
   Part header = seen_part(header_row(), header_.row);
   if (has_item_rows_) clear_item_rows(dot, header, delta);
+  if (has_item_rows_) ExtentLosses(*this).journal_all(delta);
   if (has_item_rows_ && replica_.origin().records_basis) delta.parts.push_back(delete_mark(dot));
   if (type() == Type::list) collection_type(RowTag::item).journal_version_conflicts(*this, dot, delta.parts);
   delta.parts.push_back(std::move(header));

@@ -35,10 +35,11 @@ class KeyState : public KeyRows {
       if (!total.row.live.empty()) return true;
     return false;
   }
-  // Whether the collection has items. This may take a walk.
+  // Whether the collection has items. This may take a walk. Extents do not count.
   bool holds(const Collection& collection) const {
     if (first_collection_ == nullptr || collection.tag < first_collection_->tag) return false;
-    return collection.tag == first_collection_->tag || has_items(collection.tag);
+    return collection.tag == first_collection_->tag ||
+           (collection.tag != RowTag::extent && has_items(collection.tag));
   }
   // Whether the collection has items that stand behind another type.
   bool hides(const Collection& collection) const { return collection.type != type() && holds(collection); }

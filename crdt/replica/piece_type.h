@@ -14,7 +14,8 @@ static_assert(static_cast<Type>(Piece::Kind::string) == Type::string &&
               static_cast<Type>(Piece::Kind::map) == Type::map &&
               static_cast<Type>(Piece::Kind::zset) == Type::zset &&
               static_cast<Type>(Piece::Kind::list) == Type::list &&
-              static_cast<Type>(Piece::Kind::stream) == Type::stream);
+              static_cast<Type>(Piece::Kind::stream) == Type::stream &&
+              static_cast<Type>(Piece::Kind::extents) == Type::extents);
 
 // Pieces say 0 where rows say kNever.
 constexpr uint64_t to_piece_time(uint64_t until_ms) { return until_ms == kNever ? 0 : until_ms; }

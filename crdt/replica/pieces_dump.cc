@@ -3,6 +3,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/extent_string.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
@@ -17,7 +18,7 @@ constexpr size_t kBytesOfExpiredField = 64;
 
 // A key is dumped in stages: first its string and collections, numbered by their Type, and then its journal.
 // The collections of one type share a stage, so their row ids must ascend from one collection to the next.
-// The hidden versions of a list come just before the journal.
+// The hidden versions of a list come just before the journal. A large string in extents has the stage 0.
 constexpr uint8_t kJournalStage = UINT8_MAX, kVersionsStage = kJournalStage - 1;
 
 struct DumpPosition {
@@ -55,8 +56,8 @@ class KeyDump {
       : key_(replica, name, KeyState::to_read), from_(from), until_ms_(to_piece_time(key_.deadline())) {}
 
   DumpedKey read() {
-    if (key_.has_value() && is_due(static_cast<uint8_t>(Type::string)))
-      add_row(Type::string, {}, piece_type(Type::string).held(key_, string_row()));
+    if (shown_type_ == Type::extents && is_due(0)) read_extents();
+    if (key_.has_value() && is_due(static_cast<uint8_t>(Type::string))) read_value();
     for (const Collection& collection : kCollections)
       if (is_due(static_cast<uint8_t>(collection.type)) && key_.holds(collection)) read_items(collection);
     if (key_.type() == Type::list && is_due(kVersionsStage)) read_hidden_versions();
@@ -90,7 +91,7 @@ class KeyDump {
     if (type != open_type_) {
       open_type_ = type;
       open_ = out_.pieces.size();
-      const bool is_shown = type == key_.type();
+      const bool is_shown = type == shown_type_;
       begin_piece(type, is_shown ? Piece::State::shown : Piece::State::hidden, is_shown ? until_ms_ : 0);
     }
     return out_.pieces[open_];
@@ -120,6 +121,25 @@ class KeyDump {
     }
   }
 
+  void read_extents() {
+    walk_extent_items(key_, slot_in(first_row_of(0)), [this](const RowName& name, Row&& row) {
+      if (!make_room({0, name.id})) return false;
+      if (row.live.empty())
+        ++items_;
+      else
+        add(piece_of(Type::extents), piece_type(Type::extents).content_of(std::move(row), key_.name()).item);
+      return true;
+    });
+  }
+
+  // The other values of a string in extents are dumped as hidden.
+  void read_value() {
+    Row row = piece_type(Type::string).held(key_, string_row());
+    if (shown_type_ == Type::extents)
+      std::erase_if(row.live, [this](const Live& l) { return l.dot == winning_head(key_.string())->dot; });
+    if (!row.live.empty()) add_row(Type::string, {}, std::move(row));
+  }
+
   void read_items(const Collection& collection) {
     const auto visit = [&](BytesView row_key, BytesView bytes) {
       const RowName name = name_in(row_key);
@@ -146,6 +166,10 @@ class KeyDump {
   }
 
   void add_lost(Conflict&& lost) {
+    if (lost.row == RowTag::extent) {
+      lost.row = RowTag::string;
+      lost.field.reset();
+    }
     PieceItem item;
     if (is_item(lost.row) && !is_item_with_value(lost.row)) {
       item.name = std::move(lost.value);
@@ -173,6 +197,7 @@ class KeyDump {
   }
 
   const KeyState key_;
+  const Type shown_type_ = dumped_type(key_);
   const DumpPosition from_;
   const uint64_t until_ms_;
   DumpedKey out_;
@@ -236,7 +261,7 @@ std::optional<Piece> dump_single_row(const Replica& replica, const RowKeyParts& 
   Row string = decode_stored(place.name, row);
   if (string.live.size() != 1 || !string.timers.empty()) return std::nullopt;
   Live& only = string.live.front();
-  if (only.until_ms <= replica.time()) return std::nullopt;
+  if (only.is_head() || only.until_ms <= replica.time()) return std::nullopt;
   Piece out{.key = Key(place.key), .until_ms = to_piece_time(only.until_ms)};
   out.items.emplace_back().values.push_back({std::move(only.value), only.hlc.value});
   return out;

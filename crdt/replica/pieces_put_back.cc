@@ -7,6 +7,7 @@
 #include "crdt/deltas/context_codec.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/replica/extent_writer.h"
 #include "crdt/replica/list_versions.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
@@ -105,7 +106,8 @@ class PutBackUpdate {
         until_ms_(wanted_.front().values.front().until_ms) {}
 
   Mutation make(bool announces, const std::vector<PieceItem>& context_items) {
-    if (replaces_ && is_equal()) return with_result(PutBackResult::equal);
+    if (!replaces_ && is_in_extents_) return with_result(PutBackResult::differs);
+    if (replaces_ && !is_in_extents_ && is_equal()) return with_result(PutBackResult::equal);
     if (!replaces_ && key_.is_other_than(type_)) return with_result(PutBackResult::differs);
     if (needs_same_list_ && !is_same_list()) return with_result(PutBackResult::other_list);
     if (!replaces_ && shows_other_version(context_items)) return with_result(PutBackResult::other_list);
@@ -226,6 +228,7 @@ class PutBackUpdate {
 
   Replica& replica_;
   KeyState key_;
+  const bool is_in_extents_ = dumped_type(key_) == Type::extents;
   const Type type_;
   const bool replaces_, needs_same_list_;
   std::vector<WantedItem> wanted_;
@@ -239,6 +242,11 @@ class PutBackUpdate {
 
 Result<Mutation> put_back(Replica& replica, PutBack&& put, const Dot& dot, Hlc hlc, bool announces) {
   if (Status checked = check_piece(put.piece); !checked) return checked.error();
+  if (put.piece.kind == Piece::Kind::extents) {
+    const Result<Hlc> stamp = stamp_of(put.piece.items.front().values.front(), put, hlc);
+    if (!stamp) return stamp.error();
+    return put_back_extents(replica, put, *stamp, dot, hlc);
+  }
   auto wanted = wanted_items(put, dot, hlc);
   if (!wanted) return wanted.error();
   if (wanted->empty()) return with_result(PutBackResult::expired);

@@ -172,14 +172,14 @@ Type Replica::type(KeyView key) const {
   bool undecided = false;  // True if the walk stopped early, so that later rows may decide the type.
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowTag tag = name_in(row_key).tag;
-    if (holds_live(bytes)) out = type_of(tag);
+    if (holds_live(bytes)) out = key_type_of(tag);
     undecided = out == Type::none && (is_item(tag) || tag == RowTag::journal);
     return out == Type::none && !undecided;
   };
   rows_.walk(rows.prefix(), key_end(rows.prefix()), std::cref(visit));
   if (!undecided) return out;
   for (const Collection& collection : kCollections)
-    if (rows.has_items(collection.tag)) return collection.type;
+    if (rows.has_items(collection.tag)) return key_type_of(collection.tag);
   return Type::none;
 }
 
@@ -188,12 +188,12 @@ Type Replica::type(KeyView key) const {
 std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
   const RowTag tag = row.name.tag;
   if (tag == RowTag::header) return Type::none;
-  if (tag == RowTag::journal) return std::nullopt;  // A key may have very many journal rows.
+  if (tag == RowTag::journal || tag == RowTag::extent) return std::nullopt;  // There may be very many.
   const bool timed = tag != RowTag::string && time_.has_cached_timers(row.prefix);
   if (is_item(tag) && (timed || sweeps_.find(row.prefix) != nullptr)) return std::nullopt;
-  if (!timed && !is_dated(bytes)) return holds_live(bytes) ? type_of(tag) : Type::none;
+  if (!timed && !is_dated(bytes)) return holds_live(bytes) ? key_type_of(tag) : Type::none;
   if (const uint64_t until_ms = timed ? 0 : latest_deadline(bytes); until_ms != 0) {
-    if (until_ms > time()) return type_of(tag);
+    if (until_ms > time()) return key_type_of(tag);
     note_passed(until_ms);
     return Type::none;
   }
@@ -201,7 +201,7 @@ std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
   if (any_field_ttl(decoded.live)) return std::nullopt;  // Very many expired fields may follow.
   if (tag == RowTag::string) time_.enter_key(*this, row.prefix, decoded);
   time_.strip(*this, row.prefix, row.name, decoded);
-  return decoded.live.empty() ? Type::none : type_of(tag);
+  return decoded.live.empty() ? Type::none : key_type_of(tag);
 }
 
 void Replica::remember(KeyState&& key, PlainFields&& fields) {

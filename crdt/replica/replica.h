@@ -59,6 +59,7 @@ struct Origin {
   bool versions_lists = false;    // All nodes show only one version of a list.
   bool records_basis = false;  // There are several regions, and all nodes read Live::basis and delete marks.
   size_t packed_from = SIZE_MAX;  // A draft of more rows packs its items, which all nodes can read.
+  bool has_extents = false;       // All nodes read strings in extents.
 };
 
 class Replica {

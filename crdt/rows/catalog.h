@@ -20,11 +20,22 @@ enum class RowTag : uint8_t {
   item = 8,           // one item of a list: siblings; id: its place in the list (list_ids.h)
   entry = 9,          // one entry of a stream; id: its lane and its id (crdt/types/streams/stream_items.h)
   stream_state = 10,  // a top, group, consumer or pending entry of a stream
+  extent = 11,        // a part of a string that is changed in place; id: its layer and slot (extent_ids.h)
 };
 
 // The type of a key, as clients see it. A counter is a string. If concurrent updates have given a key several
-// types, a plain read returns the first one in this order.
-enum class Type : uint8_t { none = 0, string = 1, set = 2, map = 3, zset = 4, list = 5, stream = 6 };
+// types, a plain read returns the first one in this order. No key has the type `extents`, which is only the
+// form in which dumps show a large string.
+enum class Type : uint8_t {
+  none = 0,
+  string = 1,
+  set = 2,
+  map = 3,
+  zset = 4,
+  list = 5,
+  stream = 6,
+  extents = 7
+};
 
 // What a conflict holds. On the wire: never renumber.
 enum class Hidden : uint8_t {
@@ -36,6 +47,7 @@ enum class Hidden : uint8_t {
   zset = 6,     // likewise
   list = 7,     // likewise
   stream = 8,   // likewise
+  extents = 9,  // never listed, because extents belong to a sibling of the string
 };
 
 // A type that stores each of its items in a row of its own. A type may consist of several collections.
@@ -59,6 +71,7 @@ inline constexpr std::array kCollections{
     Collection{Type::list, RowTag::item, Hidden::list, "list", true},
     Collection{Type::stream, RowTag::entry, Hidden::stream, "stream", true},
     Collection{Type::stream, RowTag::stream_state, Hidden::stream, "stream", true, true},
+    Collection{Type::extents, RowTag::extent, Hidden::extents, "pieces", true},
 };
 
 inline constexpr RowTag kLastRowTag = kCollections.back().tag;
@@ -94,11 +107,14 @@ constexpr bool is_sorted_item(RowTag tag) {
 // Whether the conflict is a whole collection that stands behind another type.
 constexpr bool is_collection(Hidden what) { return find_collection(&Collection::hidden, what) != nullptr; }
 
-// The type that a live dot in such a row gives its key.
+// The type to which such rows belong.
 constexpr Type type_of(RowTag tag) {
   if (tag == RowTag::header || tag == RowTag::journal) return Type::none;
   return is_item(tag) ? find_collection(&Collection::tag, tag)->type : Type::string;
 }
+
+// Extents alone do not make their key exist.
+constexpr Type key_type_of(RowTag tag) { return tag == RowTag::extent ? Type::none : type_of(tag); }
 
 constexpr const char* name_of(Type type) {
   if (const Collection* collection = find_collection(&Collection::type, type)) return collection->name;

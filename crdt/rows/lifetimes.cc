@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/bits/sketch.h"
+#include "crdt/rows/extent_ids.h"
 #include "crdt/rows/field_ttls.h"
 
 namespace atolldb::crdt {
@@ -57,6 +58,11 @@ uint64_t end_by_closed(const std::vector<Timer>& timers, const Timer& closed, co
   return std::max(until_ms, extended_ms);
 }
 
+uint64_t kin_of(const Live& l) {
+  if (l.is_head()) return canary("head_expires_alone") ? 0 : family_of(l) | 2;
+  return is_sketch(l.value) && !canary("sketch_expires_alone") ? 1 : 0;
+}
+
 bool is_removed(const EarlierSum& earlier, const std::optional<Baseline>& baseline) {
   return baseline && earlier.counter <= baseline->counter;
 }
@@ -86,8 +92,8 @@ Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_ancho
   if (timers_.empty() && string.live.size() < 2) return;
   for (const Live& l : string.live)
     siblings_.push_back({l.dot, l.hlc, l.until_ms, l.renewed_ms,
-                         canary("kept_ttl_not_extended") ? 0 : l.since_ms,
-                         is_sketch(l.value) && !canary("sketch_expires_alone"), name_by_root(string, l)});
+                         canary("kept_ttl_not_extended") ? 0 : l.since_ms, kin_of(l),
+                         name_by_root(string, l)});
   for (size_t i = 0; i < siblings_.size(); ++i)
     if (name_created(string, string.live[i])) siblings_[i].is_reached_by_root = true;
   std::ranges::sort(timers_, {}, &Timer::since);
@@ -221,7 +227,7 @@ uint64_t Lifetimes::named_end(const Dot& sibling, uint64_t own_ms) const {
 }
 
 Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
-  if (timers_.empty() || tag == RowTag::journal) return {l.until_ms};
+  if (timers_.empty() || tag == RowTag::journal || tag == RowTag::extent) return {l.until_ms};
   if (tag == RowTag::string) return {named_end(l.dot, l.until_ms)};
   std::optional<Expiry> given = given_by_timers(tag, l);
   if (!given) return {l.until_ms};
@@ -247,18 +253,18 @@ Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
 
 // A sibling that has kept a TTL lasts as long as each timer and each other such sibling that began before its
 // end (rule 11). Concurrent HyperLogLogs are one value, so they extend each other however they were written
-// (docs/internals/replication.md, rule 53).
+// (docs/internals/replication.md, rule 53). So do the heads of one family (rule 84).
 uint64_t Lifetimes::extended_end(const Sibling& sibling) const {
   const bool keeps = sibling.since_ms != 0 || sibling.is_reached_by_root;
   uint64_t until_ms = named_end(sibling.dot, sibling.until_ms);
-  for (uint64_t before = 0; before != until_ms && (keeps || sibling.is_sketch);) {
+  for (uint64_t before = 0; before != until_ms && (keeps || sibling.kin != 0);) {
     before = until_ms;
     for (const Timer& timer : timers_)
       if ((keeps ? !timer.of_items : !timer.names.empty()) && !timer.is_closed() &&
           is_before(timer.since, until_ms))
         until_ms = std::max(until_ms, timer.until_ms);
     for (const Sibling& other : siblings_) {
-      const bool is_united = sibling.is_sketch && other.is_sketch && is_before(other.hlc, until_ms) &&
+      const bool is_united = sibling.kin != 0 && sibling.kin == other.kin && is_before(other.hlc, until_ms) &&
                              other.renewed_ms < until_ms;
       if (is_united || (keeps && other.since_ms != 0 && other.since_ms < until_ms))
         until_ms = std::max(until_ms, named_end(other.dot, other.until_ms));

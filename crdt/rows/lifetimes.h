@@ -79,7 +79,7 @@ class Lifetimes {
     Dot dot;
     Hlc hlc;
     uint64_t until_ms = kNever, renewed_ms = 0, since_ms = 0;
-    bool is_sketch = false;
+    uint64_t kin = 0;  // Unless this is 0, the siblings with the same number are read as one value.
     bool is_reached_by_root = false;  // Timers apply to the sibling, although none of them has seen it.
   };
   // An `unanchored` timer would be `concurrent` if the key still held its anchor.

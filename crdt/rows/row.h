@@ -40,6 +40,13 @@ struct EarlierSum {
 // A score of ZADD GT or LT is a bound for concurrent scores. On disk and on the wire: never renumber.
 enum class ScoreBound : uint8_t { none = 0, at_least = 1, at_most = 2 };
 
+// Says what the value of a string's sibling holds.
+enum class ValueForm : uint8_t {
+  whole,
+  head,      // The value names the rows that hold the bytes (extent_ids.h).
+  expanded,  // A read has replaced a head's value by these bytes. This form is never stored.
+};
+
 // An earlier write on which a sibling builds.
 struct BasisWrite {
   Dot dot;
@@ -63,6 +70,7 @@ struct Live {
   ScoreBound bound = ScoreBound::none;
   // A field stores each HEXPIRE or HPERSIST like a sibling, which no reader sees (field_ttls.h).
   bool is_field_timer = false;
+  ValueForm form = ValueForm::whole;
   Hlc hlc;                     // of a sibling
   Bytes value;                 // of a sibling
   uint64_t started = 0;        // of a total: the counter it started at
@@ -91,6 +99,7 @@ struct Live {
   bool was_created_before(uint64_t end_ms) const {
     return !basis.empty() && basis.front().sum > 0 && basis.front().sum < end_ms;
   }
+  bool is_head() const { return form == ValueForm::head; }
   bool is_total() const { return started > 0; }
   bool is_closed_timer() const { return is_field_timer && superseded; }
   bool keeps_ttl() const { return since_ms != 0 && !is_total() && !is_field_timer && !superseded; }

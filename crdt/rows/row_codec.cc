@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/rows/extent_ids.h"
 #include "crdt/rows/row_type.h"
 #include "crdt/rows/totals.h"
 
@@ -46,10 +47,10 @@ Timer read_timer(Reader& reader) {
 bool has_own_deadline(const Live& l) { return l.until_ms != kNever || l.timed || l.superseded; }
 bool has_scope(const Timer& timer) { return timer.scope.has_value(); }
 
-// A basis shares an array with the renewal time.
+// A basis shares an array with the renewal time, whose highest bit marks a head.
 void write_renewal(Writer& writer, const Live& l) {
   if (!l.basis.empty()) writer.array(1 + 2 * l.basis.size());
-  writer.uint(l.renewed_ms);
+  writer.uint(l.renewed_ms | (l.is_head() ? kTimedBit : 0));
   for (const BasisWrite& earlier : l.basis) {
     write(writer, earlier.dot);
     writer.int128(earlier.sum);
@@ -61,7 +62,9 @@ void read_renewal(Reader& reader, Live& l) {
   const size_t fields = has_basis ? reader.array() : 1;
   if (has_basis && (fields < 3 || fields % 2 == 0 || l.is_total()))
     reader.fail("a basis belongs to a sibling, and has two fields for each write");
-  l.renewed_ms = reader.uint(kDeadlineMax);
+  const uint64_t coded = reader.uint(kDeadlineMax | kTimedBit);
+  l.renewed_ms = coded & kDeadlineMax;
+  if ((coded & kTimedBit) != 0) l.form = ValueForm::head;
   for (size_t i = 1; i < fields && reader.ok(); i += 2)
     l.basis.push_back({read_dot(reader), reader.int128()});
 }
@@ -189,6 +192,9 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
   for (const Live& l : live)
     if (l.superseded && l.until_ms == kNever && !l.is_field_timer)
       return "a superseded value without a deadline";
+  for (const Live& l : live)
+    if (l.is_head() && (tag != RowTag::string || l.value.size() != kHeadValueBytes))
+      return "an invalid head of a string";
   if (has_lives && tag != RowTag::field && tag != RowTag::journal && any_field_ttl(live))
     return "the TTL of a field outside a hash";
   return any || has_lives || !timers.empty() ? nullptr : "deadlines that say nothing";

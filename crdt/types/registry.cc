@@ -34,6 +34,8 @@ const RowType& row_type(RowTag tag) {
       return streams::kEntryType;
     case RowTag::stream_state:
       return streams::kStateType;
+    case RowTag::extent:
+      return strings::kExtentType;
   }
   ensure_failed("is_row_tag(tag)", "tags are checked when they are read", __FILE__, __LINE__);
 }
@@ -64,6 +66,8 @@ const PieceType& piece_type(Type type) {
       return lists::kPieces;
     case Type::stream:
       return streams::kPieces;
+    case Type::extents:
+      return strings::kExtentPieces;
     case Type::none:
       break;
   }

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "crdt/rows/row_key.h"
-#include "crdt/types/strings/strings.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/reads.h"
 
@@ -41,11 +40,10 @@ void scan_keys(region::Node& node, const region::Request& request, region::Respo
       from = std::move(behind);
       if (!key) continue;
       steps.left -= std::min(steps.left, kEntriesOfRead * key_weight(*key));
-      const auto shown = crdt::strings::read(partition->data(), *key);
+      const crdt::Type type = partition->data().type(*key);
       const bool wanted = key->database() == request.key.database() && !is_reply_record(*key) &&
                           !region::is_unmarked_record(partition->data(), *key);
-      if (wanted && (!shown || shown->type != crdt::Type::none))
-        response.values.push_back(std::move(*key).bytes());
+      if (wanted && type != crdt::Type::none) response.values.push_back(std::move(*key).bytes());
     }
     if (response.values.size() >= kScanKeys || steps.left == 0) {
       response.value = from;

@@ -59,6 +59,8 @@ size_t shown_of_name(BytesView name, size_t bytes_max) {
 json sibling_json(const crdt::Sibling& sibling, size_t bytes_max) {
   json out{{"dot", to_string(sibling.dot)}, {"hlc", sibling.hlc.value}, {"wall_ms", sibling.hlc.wall_ms()}};
   put_bytes(out, "value", sibling.value, bytes_max);
+  if (sibling.length) out["in_pieces"] = true;
+  if (sibling.length > sibling.value.size()) out["value_bytes"] = *sibling.length;
   if (sibling.until_ms != crdt::kNever) out["expires_ms"] = sibling.until_ms;
   return out;
 }
@@ -491,7 +493,12 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   if (partition->data().dated()) partition->tell_time();
   const crdt::Inspection found = crdt::inspect(partition->data(), key, limits.items, limits.budget);
   out["type"] = crdt::name_of(found.type);
-  if (found.type == crdt::Type::string) {
+  if (found.extent_hash != 0)
+    out["pieces"] = {{"count", found.extent_count}, {"hash", std::to_string(found.extent_hash)}};
+  if (!found.siblings.empty() && found.siblings.front().length > crdt::kValueBytesMax) {
+    put_bytes(out, "value", found.siblings.front().value, limits.value_bytes);
+    out["value_bytes"] = found.siblings.front().length.value_or(0);
+  } else if (found.type == crdt::Type::string) {
     if (auto shown = crdt::strings::read(partition->data(), key)) {
       put_bytes(out, "value", shown->value, limits.value_bytes);
       if (crdt::is_sketch(shown->value)) {

@@ -112,24 +112,30 @@ uint64_t Input::number_after(uint8_t first) {
   return 0;
 }
 
-uint64_t Input::string(Bytes& out, uint64_t bytes_max) {
+uint64_t Input::string(Bytes& out, uint64_t bytes_max, LargeString* large) {
   out.clear();
   const uint8_t first = byte();
-  if (first == kCompressed) return compressed_string(out, bytes_max);
+  if (first == kCompressed) return compressed_string(out, bytes_max, large);
   if (first >= kInteger8 && first <= kInteger32) {
     out = std::to_string(signed_little_endian(1 << (first - kInteger8)));
     return out.size();
   }
   const uint64_t size = number_after(first);
-  advance(size, size <= bytes_max ? &out : nullptr);
+  if (size > bytes_max && large != nullptr)
+    *large = {size, size, false};
+  else
+    advance(size, size <= bytes_max ? &out : nullptr);
   return size;
 }
 
-uint64_t Input::compressed_string(Bytes& out, uint64_t bytes_max) {
+uint64_t Input::compressed_string(Bytes& out, uint64_t bytes_max, LargeString* large) {
   const uint64_t stored = number(), size = number();
   const bool is_possible = stored > 0 && stored / kLzfShrinkageMax <= size && size / kLzfGrowthMax <= stored;
   if (is_possible && size > bytes_max) {
-    skip(stored);
+    if (large != nullptr)
+      *large = {size, stored, true};
+    else
+      skip(stored);
     return size;
   }
   if (is_possible) raw(stored, compressed_);
@@ -144,6 +150,41 @@ uint64_t Input::compressed_string(Bytes& out, uint64_t bytes_max) {
   fail_as_damaged("found a compressed string that does not expand to its " + std::to_string(size) + " bytes");
   out.clear();
   return 0;
+}
+
+// Appends one literal or back-reference of LZF. The library can only expand a whole string at once.
+void Input::expand_next(Bytes& out) {
+  const size_t control = byte();
+  if (control < 32) return advance(control + 1, &out);
+  size_t count = 2 + (control >> 5) + (control >> 5 == 7 ? byte() : 0);
+  const size_t distance = 1 + ((control & 31) << 8 | byte());
+  if (distance > out.size())
+    return fail_as_damaged("found a compressed string that refers to bytes before its beginning");
+  // The copied bytes repeat, so each round can copy all bytes of the earlier rounds.
+  for (const size_t from = out.size() - distance; count > 0;) {
+    const size_t copied = std::min(count, out.size() - from);
+    out.append(out, from, copied);
+    count -= copied;
+  }
+}
+
+// NOLINTNEXTLINE(performance-unnecessary-value-param): a coroutine outlives the arguments of its call.
+Steps Input::large_string(LargeString large, std::function<void(uint64_t, BytesView)> visit) {
+  constexpr size_t kPartBytes = 64U << 10, kLzfDistanceMax = 8U << 10;
+  const uint64_t end = offset() + large.stored;
+  Bytes recent;
+  for (uint64_t done = 0; done < large.size && is_ok(); done += kPartBytes) {
+    if (!large.is_compressed) raw(std::min<uint64_t>(kPartBytes, large.size - done), recent);
+    while (large.is_compressed && is_ok() && offset() < end && recent.size() < kPartBytes + kLzfDistanceMax)
+      expand_next(recent);
+    if (offset() > end ||
+        (offset() == end ? done + recent.size() != large.size : done + recent.size() >= large.size))
+      fail_as_damaged("found a compressed string that does not expand to its " + std::to_string(large.size) +
+                      " bytes");
+    if (is_ok()) visit(done, BytesView(recent).substr(0, kPartBytes));
+    recent.erase(0, kPartBytes);
+    co_yield kPartBytes / sizeof(uint64_t);
+  }
 }
 
 void Input::skip_string() {

@@ -56,14 +56,22 @@ class Input {
   uint64_t number();
   // Reads a plain, numeric or compressed string, and returns its size. A string of more than `bytes_max`
   // bytes is skipped, and leaves `out` empty.
-  uint64_t string(Bytes& out, uint64_t bytes_max);
+  // With `large`, such a string is not skipped, and the caller must read it with large_string() or skip it.
+  struct LargeString {
+    uint64_t size = 0, stored = 0;
+    bool is_compressed = false;
+  };
+  uint64_t string(Bytes& out, uint64_t bytes_max, LargeString* large = nullptr);
+  // Visits the string in parts, whose offsets are multiples of 64 KiB.
+  Steps large_string(LargeString large, std::function<void(uint64_t offset, BytesView)> visit);
   void skip_string();
 
  private:
   void advance(uint64_t bytes, Bytes* out);
   void refill();
   uint64_t number_after(uint8_t first);
-  uint64_t compressed_string(Bytes& out, uint64_t bytes_max);
+  uint64_t compressed_string(Bytes& out, uint64_t bytes_max, LargeString* large);
+  void expand_next(Bytes& out);
 
   const uint64_t size_;
   const ReadAt read_;

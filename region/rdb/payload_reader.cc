@@ -120,10 +120,11 @@ Steps read_untrusted(BytesView payload, uint64_t seed, const PieceVisitor& visit
   Input in(parts.value);
   PieceBuilder builder(in, entry, limits, visit, AllNames(seed));
   Steps steps = read_typed_value(in, parts.dialect(), builder);
-  for (uint64_t before = 0; in.is_ok() && !builder.has_rejected() && steps.advance() > 0;) {
+  for (uint64_t before = 0, work = 0;
+       in.is_ok() && !builder.has_rejected() && (work = steps.advance()) > 0;) {
     check_expansion(in, builder);
     const uint64_t handled = in.expanded_bytes() + builder.bytes();
-    co_yield handled - std::exchange(before, handled);
+    co_yield std::max<uint64_t>(work - Steps::kBytesOfStep, handled - std::exchange(before, handled));
   }
   status = finish_untrusted(in, builder);
 }

@@ -4,6 +4,8 @@
 #include <bit>
 
 #include "crdt/base/score.h"
+#include "crdt/deltas/extent_items.h"
+#include "crdt/encoding/sizes.h"
 #include "region/rdb/codes.h"
 #include "region/rdb/input.h"
 #include "region/rdb/output.h"
@@ -12,6 +14,9 @@ namespace atolldb::rdb {
 namespace {
 
 using Kind = crdt::Piece::Kind;
+
+// The payload of a longer string would exceed the limit on RESTORE's argument.
+constexpr uint64_t kUncompressedBytesMax = crdt::kValueBytesMax - 16;
 
 }  // namespace
 
@@ -40,9 +45,9 @@ Status PayloadWriter::add(const crdt::Piece& piece) {
   kind_ = piece.kind;
   for (const crdt::PieceItem& item : piece.items) {
     if (item.values.empty() && kind_ != Kind::set) return {Errc::corrupt, "an item of the key has no value"};
-    if (kind_ != Kind::stream)
+    if (kind_ < Kind::stream)
       add_plain(piece.kind, item);
-    else if (Status added = stream_.add(item); !added)
+    else if (Status added = kind_ == Kind::stream ? stream_.add(item) : add_extent(item); !added)
       return added;
   }
   return status_;
@@ -55,6 +60,37 @@ void PayloadWriter::add_plain(Kind kind, const crdt::PieceItem& item) {
     earliest_ms_ = std::min(earliest_ms_, item.until_ms);
   }
   ++count_;
+}
+
+Status PayloadWriter::add_extent(const crdt::PieceItem& item) {
+  bool fits = true;
+  if (crdt::is_length_item(item))
+    fits = count_ == 0 && (length_ = crdt::length_in(item)) <= crdt::kBitmapBytesMax;
+  else
+    crdt::plane_in(item).visit_runs([&](size_t at, BytesView run) {
+      const uint64_t offset = crdt::offset_of_slot(crdt::slot_of_item(item)) + at;
+      fits = fits && offset >= count_ && offset + run.size() <= length_;
+      if (fits) add_run(offset, run);
+    });
+  return fits ? ok() : Status(Errc::busy, "the key has changed while it was read; try again");
+}
+
+// Adds the zeros up to `offset`, and then the run. A string that exceeds one value is written as LZF, in
+// which three bytes repeat the previous byte up to 264 times.
+void PayloadWriter::add_run(uint64_t offset, BytesView run) {
+  constexpr uint64_t kLiteralMax = 32, kRepeatsMin = 9, kRepeatsMax = 264;
+  uint64_t zeros = offset - std::exchange(count_, offset + run.size());
+  if (length_ <= kUncompressedBytesMax) return static_cast<void>(items_.append(zeros, '\0').append(run));
+  if (zeros > kRepeatsMin) {
+    items_.append(2, '\0');
+    for (--zeros; zeros >= kRepeatsMin; zeros -= std::min(zeros, kRepeatsMax))
+      items_ += {'\xe0', static_cast<char>(std::min(zeros, kRepeatsMax) - kRepeatsMin), '\0'};
+  }
+  const Bytes rest = Bytes(zeros, '\0').append(run);
+  for (size_t at = 0; at < rest.size(); at += kLiteralMax) {
+    const BytesView literal = BytesView(rest).substr(at, kLiteralMax);
+    (items_ += static_cast<char>(literal.size() - 1)) += literal;
+  }
 }
 
 Steps PayloadWriter::write_timed_hash() {
@@ -75,11 +111,18 @@ Steps PayloadWriter::write_timed_hash() {
 
 Steps PayloadWriter::finish() {
   constexpr size_t kFrameBytesMax = 32;
+  if (kind_ == Kind::extents) add_run(length_, {});
   payload_.reserve(items_.size() + kFrameBytesMax);
   if (kind_ == Kind::stream) {
     payload_ += static_cast<char>(TypeCode::stream_2);
     co_yield stream_.write(payload_, status_);
     append_little_endian(payload_, kVersionOfRedis70, kVersionBytes);
+  } else if (kind_ == Kind::extents) {
+    constexpr char kCompressedString = '\xc3';
+    payload_ += static_cast<char>(TypeCode::string);
+    if (length_ > kUncompressedBytesMax) append_number(payload_ += kCompressedString, items_.size());
+    append_number(payload_, length_);
+    append_little_endian(payload_ += items_, kVersionOfRedis5, kVersionBytes);
   } else if (!field_times_.empty()) {
     payload_ += static_cast<char>(TypeCode::hash_with_earliest_time);
     co_yield write_timed_hash();

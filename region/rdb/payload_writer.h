@@ -9,7 +9,7 @@
 
 namespace atolldb::rdb {
 
-// These two give the plain encoding of every kind but streams, without the TTLs of fields.
+// These two give the plain encoding of every kind but streams and extents, without the TTLs of fields.
 TypeCode plain_code_of(crdt::Piece::Kind kind);
 Status append_plain(Bytes& out, crdt::Piece::Kind kind, const crdt::PieceItem& item);
 
@@ -27,10 +27,12 @@ class PayloadWriter {
 
  private:
   void add_plain(crdt::Piece::Kind kind, const crdt::PieceItem& item);
+  Status add_extent(const crdt::PieceItem& item);
+  void add_run(uint64_t offset, BytesView run);
   Steps write_timed_hash();
 
   std::optional<crdt::Piece::Kind> kind_;
-  uint64_t count_ = 0;
+  uint64_t count_ = 0, length_ = 0;  // For a string in extents, `count_` counts the bytes so far.
   Bytes items_, payload_;
   std::deque<std::pair<uint64_t, uint64_t>>
       field_times_;  // the index and expiry time of each field with a TTL

@@ -4,6 +4,7 @@
 
 #include "crdt/base/printable.h"
 #include "crdt/base/score.h"
+#include "crdt/deltas/extent_items.h"
 #include "crdt/encoding/sizes.h"
 #include "region/request/request.h"
 
@@ -33,6 +34,33 @@ void PieceBuilder::add_field(Bytes&& name, Bytes&& value, uint64_t until_ms) {
 
 void PieceBuilder::add_of_stream(crdt::PieceItem&& item) {
   add_named(crdt::Piece::Kind::stream, std::move(item.name), std::move(item.values.front().value));
+}
+
+Steps PieceBuilder::read_string() {
+  Bytes value;
+  Input::LargeString large;
+  input_.string(value, limits_.value_bytes_max, &large);
+  if (large.size == 0) {
+    add_value(crdt::Piece::Kind::string, std::move(value));
+  } else if (limits_.value_bytes_max >= crdt::kWholeStringBytesMax && large.size <= crdt::kBitmapBytesMax) {
+    co_yield read_extents(large);
+  } else {
+    input_.skip(large.stored);
+    reject_size(Obstacle::large_value, large.size);
+  }
+}
+
+Steps PieceBuilder::read_extents(const Input::LargeString& large) {
+  add_extent_item(crdt::length_item(large.size));
+  return input_.large_string(large, [this](uint64_t offset, BytesView part) {
+    std::vector<crdt::PieceItem> items;
+    crdt::append_extent_items(items, offset, part);
+    for (crdt::PieceItem& item : items) add_extent_item(std::move(item));
+  });
+}
+
+void PieceBuilder::add_extent_item(crdt::PieceItem&& item) {
+  add(crdt::Piece::Kind::extents, std::move(item.name), std::move(item.values.front().value));
 }
 
 Bytes PieceBuilder::read_bounded(uint64_t bytes_max, Obstacle obstacle) {

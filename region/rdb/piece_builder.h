@@ -22,6 +22,8 @@ class PieceBuilder {
   Bytes read_value() { return read_bounded(limits_.value_bytes_max, Obstacle::large_value); }
   Bytes read_packed() { return read_bounded(limits_.packed_bytes_max, Obstacle::large_value); }
 
+  // Reads and adds the value of a string key. A string that exceeds one value is cut into extents.
+  Steps read_string();
   // Adds a string or an item of a list.
   void add_value(crdt::Piece::Kind kind, Bytes&& value);
   void add_member(Bytes&& name);
@@ -44,6 +46,8 @@ class PieceBuilder {
   void reject_size(Obstacle obstacle, uint64_t bytes);
   void add_named(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value, uint64_t until_ms = 0);
   void add(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value, uint64_t until_ms = 0);
+  Steps read_extents(const Input::LargeString& large);
+  void add_extent_item(crdt::PieceItem&& item);
   void release(bool more);
 
   Input& input_;

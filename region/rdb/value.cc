@@ -24,7 +24,7 @@ class ValueReader {
   Steps read(TypeCode type, Dialect dialect) {
     switch (type) {
       case TypeCode::string:
-        return repeat(1, [this] { out_.add_value(Kind::string, value()); });
+        return out_.read_string();
       case TypeCode::list:
         return each([this] { out_.add_value(Kind::list, value()); });
       case TypeCode::list_ziplist:

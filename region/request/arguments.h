@@ -77,10 +77,11 @@ using InSmallPages = Flag<4, Op::zrange>;  // A page has at most 4,096 members. 
 using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 // The write depends on what its command has found in the key, so it leaves expired values in place, as SET NX
 // does. Nodes before version 0.6 ignore this flag and the next.
-using SparesExpired = Flag<0x100, Op::set, Op::del, Op::hset>;
+using SparesExpired = Flag<0x100, Op::set, Op::store_extents, Op::del, Op::hset>;
 using WithExpired = Flag<1, Op::keys>;  // The page also lists the expired keys that are still stored.
 // Expiry times are data times, which mean the same at nodes with different leads (rule 67, format 15).
 using StoredTimes = Flag<0x1000, Op::type, Op::pieces, Op::add_piece>;
+using InExtents = Flag<1, Op::getrange>;
 using RangeInBits = Flag<1, Op::bitcount, Op::bitpos>;
 using FindsOne = Flag<2, Op::bitpos>;
 using OnlyIfListExists = Flag<1, Op::lpush, Op::rpush>;

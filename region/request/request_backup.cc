@@ -251,7 +251,8 @@ Request request_to_add(crdt::Piece&& piece) {
   using enum crdt::Piece::Kind;
   const auto kind = piece.kind;
   if (kind == string) return {.op = Op::set, .value = std::move(piece.items.front().values.front().value)};
-  if (kind == stream || has_field_ttls(piece)) return {.op = Op::add_piece, .args = {encode(piece)}};
+  if (kind == stream || kind == extents || has_field_ttls(piece))
+    return {.op = Op::add_piece, .args = {encode(piece)}};
   Request request{.op = kind == set    ? Op::sadd
                         : kind == map  ? Op::hset
                         : kind == zset ? Op::zadd

@@ -116,6 +116,7 @@ const char* kind_of(crdt::Hidden what, bool in_field) {
 
 const char* kind_of(const ConflictEntry& entry) {
   if (entry.item_of == crdt::Type::zset) return entry.what == crdt::Hidden::added ? "score sum" : "score";
+  if (entry.item_of == crdt::Type::extents) return "pieces";
   if (entry.item_of == crdt::Type::stream) return "item";
   return entry.item_of == crdt::Type::list ? "item" : kind_of(entry.what, entry.in_field);
 }

@@ -1,6 +1,7 @@
 #include "crdt/types/counters/counters.h"
 
 #include "crdt/encoding/codec.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/registers/folded_totals.h"
 
@@ -20,6 +21,25 @@ bool has_totals_to_fold(const KeyState& key, const DotSet& stable_floors) {
   return false;
 }
 
+// Increments count only on top of a whole value, so the update writes the number of a string in extents
+// again.
+Result<Mutation> add_to_extents(const KeyState& key, const ExtentString& string, const Amount& amount,
+                                const Dot& dot, Hlc hlc) {
+  Live value = sibling(
+      dot, hlc, string.length() <= 2 * kWholeStringBytesMax ? string.bytes(0, string.length()) : Bytes());
+  Register shown;
+  shown.count(value, std::nullopt);
+  Result<Incremented> next = increment(shown, nullptr, dot, amount, false);
+  if (!next) return next.error();
+  Delta delta = key.remove_value(dot);
+  insert_sorted(find_part(delta, string_row())->live, std::move(value));
+  if (find_part(delta, total_row(dot.actor)) == nullptr)
+    delta.parts.push_back({.name = total_row(dot.actor)});
+  find_part(delta, total_row(dot.actor))->live.push_back(std::move(next->total));
+  remove_layers_of_heads(key, key.string(), delta);
+  return Mutation{std::move(delta), 0, std::move(next->value)};
+}
+
 void add_folded_totals(const KeyState& key, const DotSet& stable_floors, Delta& delta) {
   for (const auto& [actor, baseline] : fold_totals(totals_of(key), stable_floors))
     delta.parts.push_back({.name = total_row(actor), .baseline = baseline});
@@ -29,10 +49,11 @@ void add_folded_totals(const KeyState& key, const DotSet& stable_floors, Delta& 
 }  // namespace
 
 // An increment needs no context. It carries the baseline that this replica holds of its total (rule 4).
-Result<Mutation> add(Replica& replica, KeyView name, const Amount& amount, const Dot& dot, Hlc) {
+Result<Mutation> add(Replica& replica, KeyView name, const Amount& amount, const Dot& dot, Hlc hlc) {
   if (Status checked = check_key(name); !checked) return checked.error();
   KeyState key(replica, name, KeyState::to_write);
   if (key.is_other_than(Type::string)) return wrong_type();
+  if (const auto string = ExtentString::shown_by(key)) return add_to_extents(key, *string, amount, dot, hlc);
   Part part;
   part.name = total_row(dot.actor);
   const Live* previous = nullptr;

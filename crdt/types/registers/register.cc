@@ -158,11 +158,12 @@ void Register::count(const Live& l, const std::optional<Baseline>& baseline) {
   if (winner != nullptr && wins_over(*winner, l)) return;
   if (winner != nullptr && l.hlc == winner->hlc && canary("stamps_alone")) return;
   winner = &l;
-  number = parse_integer(l.value);
+  number = l.form == ValueForm::whole ? parse_integer(l.value) : std::nullopt;
 }
 
 std::optional<Decimal> Register::base() const {
-  return winner == nullptr ? Decimal() : Decimal::parse(winner->value);
+  if (winner == nullptr) return Decimal();
+  return winner->form == ValueForm::whole ? Decimal::parse(winner->value) : std::nullopt;
 }
 
 Result<Bytes> Register::value() const {

@@ -1,6 +1,7 @@
 // Dumps and put-backs of a key's string, together with its counter (crdt/replica/piece_type.h).
 #include "crdt/bits/sketch_inclusion.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/replica/extent_string.h"
 #include "crdt/types/registers/register_pieces.h"
 #include "crdt/types/strings/strings.h"
 
@@ -29,7 +30,8 @@ class StringPieces final : public PieceType {
 
   RowName row_of(BytesView) const override { return string_row(); }
 
-  Row held(const KeyState& key, const RowName&) const override {
+  Row held(const KeyState& key, const RowName& name) const override {
+    if (has_heads(key)) return held(with_expanded_heads(key, 0), name);
     Row out = totals_of(key);
     out.live.insert(out.live.begin(), key.string().live.begin(), key.string().live.end());
     return out;

@@ -3,6 +3,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/deltas/delta_codec.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/registers/register_codec.h"
@@ -80,6 +81,11 @@ class StringType final : public ValueType {
     Part part = key.seen_part(name, row);
     if (row.live.size() < 2) return part;
     const Register shown = register_of(row);
+    if (has_heads(key) && in_conflict(key)) {
+      const KeyState expanded = with_expanded_heads(key, 0);
+      remove_row(expanded, name, expanded.string(), dot, journal);
+      return part;
+    }
     for (const Live& l : row.live) {
       if (is_shown(shown, l)) continue;
       if (canary("siblings_left")) let_stand(part, l.dot);
@@ -99,7 +105,7 @@ class StringType final : public ValueType {
 
   void journal_superseded(const Part& part, std::vector<Part>& journal) const override {
     for (const Live& l : part.live)
-      if (!l.standing) journal.push_back(journal_part(l.dot, record_of(l, part.live)));
+      if (!l.standing && !l.is_head()) journal.push_back(journal_part(l.dot, record_of(l, part.live)));
   }
 
   // -- Reading
@@ -129,6 +135,7 @@ class StringType final : public ValueType {
 
   std::vector<Conflict> list_conflicts(const KeyState& key) const override {
     std::vector<Conflict> out;
+    if (has_heads(key)) return in_conflict(key) ? list_conflicts(with_expanded_heads(key)) : out;
     const Register shown = register_of(key);
     for_each_live(key, [&](const Live& l) {
       if (!is_shown(shown, l)) add_open_conflict(shown, record_of(l, key), out);
@@ -143,13 +150,23 @@ class StringType final : public ValueType {
   }
 
   void describe_shown(const KeyState& key, Conflict& conflict) const override {
+    if (has_heads(key)) return describe_shown(with_expanded_heads(key, 0), conflict);
     describe_winner(register_of(key), conflict);
   }
 
   std::vector<Part> journal_unseen(const KeyState& key, const WriteBack& request) const override {
     std::vector<Part> out;
     const Register shown = register_of(key);
-    if (has_seen_winner(request, shown)) return out;
+    // The dot of a head does not tell which of the string's changes the caller has seen.
+    if (const std::optional<ExtentString> string = ExtentString::shown_by(key)) {
+      if (string->length() <= kValueBytesMax) return journal_unseen(with_expanded_heads(key), request);
+      Delta records = key.begin_delta(request.dot);
+      loss_of_whole(key, *string).journal(records, key.deadline());
+      return std::move(records.parts);
+    }
+    if (has_seen_winner(request, shown) &&
+        (shown.winner == nullptr || shown.winner->form == ValueForm::whole))
+      return out;
     for_each_live(key, [&](const Live& l) {
       if (is_shown(shown, l)) out.push_back(journal_part(request.dot, record_of(l, key)));
     });

@@ -4,9 +4,12 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/bits/sketch.h"
+#include "crdt/replica/extent_losses.h"
+#include "crdt/replica/extent_writer.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/registers/folded_totals.h"
+#include "crdt/types/registers/placed_items.h"
 #include "crdt/types/registers/plain_rows.h"
 #include "crdt/types/registers/register_conflicts.h"
 
@@ -21,6 +24,62 @@ std::optional<BytesView> read_unexpired(const Replica& replica, BytesView row, u
   if (!lone || lone->until_ms <= replica.time()) return std::nullopt;
   until_ms = lone->until_ms;
   return lone->value;
+}
+
+// Returns the value of a row with one unexpired sibling. Only the rest of the row is copied and decoded.
+std::optional<BytesView> view_unexpired(const Replica& replica, BytesView row) {
+  const BytesView value = winner_in(row).value_or(Winner()).value;
+  if (value.size() <= kWholeStringBytesMax) return std::nullopt;
+  Bytes header;
+  Writer(header).bin_header(value.size());
+  const auto at = static_cast<size_t>(value.data() - row.data());
+  Bytes rest(row.substr(0, at - header.size()));
+  Writer(rest).bin({});
+  const Row string = decode_stored(string_row(), rest.append(row.substr(at + value.size())));
+  if (string.live.size() > 1 ||
+      std::ranges::any_of(string.timers, [](const Timer& timer) { return timer.names.empty(); }))
+    return std::nullopt;
+  const Lifetimes lifetimes(string, replica.time(), {});
+  if (lifetimes.has_passed(lifetimes.expiry_of(RowTag::string, string, string.live.front()).until_ms))
+    return std::nullopt;
+  return value;
+}
+
+Status check_readable(const ExtentString& string) {
+  if (string.length() <= kValueBytesMax) return ok();
+  return {Errc::too_large, "the string has " + std::to_string(string.length()) +
+                               " bytes, and one reply has at most " + std::to_string(kValueBytesMax) +
+                               ": read it in parts with GETRANGE"};
+}
+
+// Writes in place keep the dot of a head. A client's context therefore names such a string by this made-up
+// dot, which is a hash of all its dots.
+Dot version_of(const KeyState& key, const Live& head) {
+  uint64_t hash = 0;
+  ExtentString(key, head).walk(kReachSlot, kLastSlot, [&hash](const ExtentSlot& slot) {
+    for (const ExtentSlot::Version& version : slot.versions)
+      for (const auto& [row, dot] : version.values) hash += hash_of(subject_of(row), to_string(dot)).low;
+    return true;
+  });
+  return {{head.dot.actor.node, head.dot.actor.start, static_cast<uint32_t>(hash >> 32)},
+          (hash & UINT32_MAX) + 1};
+}
+
+// Returns a context that names all heads of each unchanged string, and no other heads.
+NamedContext with_unchanged_heads(const KeyState& key, NamedContext named) {
+  for (const Live* head : leading_heads(key.string())) {
+    const bool is_unchanged =
+        std::ranges::count(named.dots, version_of(key, *head), &NamedContext::Named::dot) > 0 ||
+        canary("context_ignores_extents");
+    for (const Live& l : key.string().live) {
+      if (!are_of_one_family(l, *head)) continue;
+      if (is_unchanged)
+        named.dots.push_back({l.dot, std::nullopt});
+      else
+        std::erase_if(named.dots, [&l](const NamedContext::Named& one) { return one.dot == l.dot; });
+    }
+  }
+  return named;
 }
 
 // The fast path of a read, for a key that is absent, one unexpired string without timers, or an integer
@@ -59,7 +118,8 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name, Bytes* mem
 }  // namespace
 
 bool is_shown(const Register& shown, const Live& l) {
-  return shown.shows(l) || (is_sketch(l.value) && is_sketch(shown.winner->value));
+  return shown.shows(l) || (l.is_head() && are_of_one_family(l, *shown.winner)) ||
+         (is_sketch(l.value) && is_sketch(shown.winner->value));
 }
 
 void unite_sketches(Row& row) {
@@ -86,12 +146,40 @@ bool view_plain(const Replica& replica, KeyView name, const std::function<void(B
   bool is_plain = false;
   const auto visit_row = [&](BytesView row_key, BytesView row) {
     const auto tag = static_cast<RowTag>(row_key[prefix.size()]);
-    const auto value = tag == RowTag::string ? read_plain_string(row) : std::nullopt;
+    auto value = tag == RowTag::string ? read_plain_string(row) : std::nullopt;
+    if (tag == RowTag::string && !value) value = view_unexpired(replica, row);
     if (value) visit(*value);
     return is_plain = value.has_value();
   };
   replica.rows().walk(prefix, tag_begin(prefix, RowTag::journal), std::cref(visit_row));
   return is_plain;
+}
+
+Result<Bytes> take_value(KeyState& key) {
+  if (key.is_other_than(Type::string)) return wrong_type();
+  unite_sketches(key.string());
+  const Register shown = register_of(key);
+  if (shown.empty()) return Bytes();
+  if (shown.is_sum()) return shown.value();
+  std::vector<Live>& live = key.string().live;  // The value may be large, so it is moved instead of copied.
+  if (!shown.winner->is_head()) return std::move(live[static_cast<size_t>(shown.winner - live.data())].value);
+  const ExtentString string(key, *shown.winner);
+  if (Status fits = check_readable(string); !fits) return fits.error();
+  return string.bytes(0, string.length());
+}
+
+bool needs_extents(BytesView value, uint64_t end) {
+  return std::max<uint64_t>(value.size(), end) > (is_sketch(value) ? kValueBytesMax : kWholeStringBytesMax);
+}
+
+Status open_in_extents(const KeyState& key, ExtentWriter& writer) {
+  if (winning_head(key.string()) != nullptr) return ok();
+  KeyState copy = key;
+  Result<Bytes> value = take_value(copy);
+  if (!value) return value.error();
+  const Live* winner = register_of(key).winner;
+  writer.convert(std::move(*value), winner != nullptr ? winner->hlc : Hlc());
+  return ok();
 }
 
 Result<Shown> read(Replica& replica, KeyView name, Bytes* memory) {
@@ -106,12 +194,10 @@ Result<Shown> read(Replica& replica, KeyView name, Bytes* memory) {
   const Register shown = register_of(key);
   if (replica.dated()) out.until_ms = key.deadline();
   out.hidden += shown.hidden();
-  if (!shown.is_sum()) {  // The value may be large, so it is moved instead of copied.
-    std::vector<Live>& live = key.string().live;
-    out.value = std::move(live[static_cast<size_t>(shown.winner - live.data())].value);
-    return out;
-  }
-  Result<Bytes> value = shown.value();
+  if (out.hidden > 0)
+    out.hidden -= static_cast<uint32_t>(std::ranges::count_if(key.string().live, &Live::is_head) -
+                                        std::ssize(leading_heads(key.string())));
+  Result<Bytes> value = take_value(key);
   if (!value) return value.error();
   out.value = std::move(value).value();
   return out;
@@ -121,6 +207,11 @@ Result<Siblings> siblings(Replica& replica, KeyView name) {
   if (Status checked = check_key(name); !checked) return checked.error();
   KeyState key(replica, name, KeyState::to_read);
   if (key.is_other_than(Type::string)) return wrong_type();
+  if (const std::optional<ExtentString> string = ExtentString::shown_by(key))
+    if (Status fits = check_readable(*string); !fits) return fits.error();
+  std::vector<Dot> versions;
+  for (const Live* head : leading_heads(key.string())) versions.push_back(version_of(key, *head));
+  if (!versions.empty()) key.string() = std::move(with_expanded_heads(key).string());
   std::vector<Type> hidden_types = key.hidden_types();
   std::optional<Bytes> added = added_to(register_of(key));
   // The first value is what a plain read returns, so a client that writes it back loses no addition.
@@ -133,6 +224,7 @@ Result<Siblings> siblings(Replica& replica, KeyView name) {
   Siblings out = siblings_of(std::move(live), std::move(added));
   if (united) out.values.front() = register_of(*united).winner->value;
   out.hidden_types = std::move(hidden_types);
+  for (const Dot& version : versions) out.context.dots.push_back({version, std::nullopt});
   return out;
 }
 
@@ -155,9 +247,10 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, BytesView valu
   if (Status whole = check_folded_totals(totals_of(key), named, key.clock()); !whole) return whole.error();
   Delta delta = key.begin_delta(dot);
   delta.contexts.push_back(key.clock());
+  const NamedContext replaced = with_unchanged_heads(key, named);
   Part string = key.seen_part(string_row(), key.string());
   string.live.push_back(sibling(dot, hlc, value));
-  if (Status few = leave_standing(key.string().live, named, string); !few) return few.error();
+  if (Status few = leave_standing(key.string().live, replaced, string); !few) return few.error();
   if (canary("context_of_the_future"))
     for (const auto& one : named.dots) string.extra.insert(one.dot);
   delta.parts.push_back(std::move(string));
@@ -170,9 +263,10 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, BytesView valu
   }
   const auto journal = [&](const Row& row) {
     for (const Live& l : row.live)
-      if (goes_to_journal(l, named)) delta.parts.push_back(journal_part(dot, record_of(l, key)));
+      if (goes_to_journal(l, replaced)) delta.parts.push_back(journal_part(dot, record_of(l, key)));
   };
-  journal(key.string());
+  has_heads(key) ? journal(with_expanded_heads(key).string()) : journal(key.string());
+  remove_layers_of_heads(key, key.string(), delta);
   for (const HeldRow& total : key.totals()) journal(total.row);
   sort_parts(delta.parts);
   replica.remember(std::move(key));

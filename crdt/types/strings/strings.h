@@ -5,15 +5,34 @@
 // Every function returns Errc::too_large for a key or value that exceeds its limit. A mutator changes
 // nothing; it returns the update under the fresh `dot`.
 
+#include <algorithm>
+
 #include "crdt/types/registers/register.h"
+
+namespace atolldb::crdt {
+class ExtentWriter;
+}
 
 namespace atolldb::crdt::strings {
 
 extern const ValueType& kType;
 extern const PieceType& kPieces;
+extern const CollectionType& kExtentType;
+extern const PieceType& kExtentPieces;
+
+// Returns whether any sibling is a string in extents (crdt/rows/extent_ids.h).
+inline bool has_heads(const KeyState& key) { return std::ranges::any_of(key.string().live, &Live::is_head); }
+// Returns whether a write that reaches up to `end` converts this value. A HyperLogLog stays whole as long as
+// it fits.
+bool needs_extents(BytesView value, uint64_t end);
+// Makes the key's writer convert the value, unless the value is in extents. Errc::wrong_type, Errc::overflow.
+Status open_in_extents(const KeyState& key, ExtentWriter& writer);
+// Returns the value as read() does, or an empty string for an absent key. Errc::wrong_type.
+Result<Bytes> take_value(KeyState& key);
 
 // If the winning sibling is a HyperLogLog, the key's value is the union of all siblings that are HyperLogLogs
-// (docs/internals/replication.md, rule 53). These siblings are no conflict.
+// (docs/internals/replication.md, rule 53). These siblings are no conflict, and neither are the heads of the
+// winner's family.
 bool is_shown(const Register& shown, const Live& l);
 // Replaces those siblings by the winner, which gets their union as its value.
 void unite_sketches(Row& row);
@@ -31,7 +50,7 @@ struct Shown {
 // may take over the buffer of `memory`, which saves an allocation.
 Result<Shown> read(Replica& replica, KeyView name, Bytes* memory = nullptr);
 // Passes the stored value to `visit` without copying it. If this returns false, the key is not just one
-// string without a TTL: the caller must discard what `visit` has computed, and use read().
+// unexpired string in one row: the caller must discard what `visit` has computed, and use read().
 bool view_plain(const Replica& replica, KeyView name, const std::function<void(BytesView)>& visit);
 // Errc::wrong_type.
 Result<Siblings> siblings(Replica& replica, KeyView name);

@@ -72,6 +72,7 @@ enum class Feature : uint8_t {
   woken_moves = 15,        // The wait of a BLMOVE names its destination.
   read_barriers = 15,      // A follower answers its own clients' reads after a barrier (rule 73).
   race_reports = 15,  // Regions compare their pops and locks, and a node's status names the keys of races.
+  extents = 15,       // Strings that are changed in place are stored in extents (rule 84).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

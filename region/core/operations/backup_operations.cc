@@ -381,13 +381,16 @@ Result<crdt::Mutation> add_items_of_piece(crdt::Replica& data, const Request& re
   if (request.args.empty()) return crdt::Mutation{};
   auto piece = decode_piece(request.args.front());
   const auto is_too_late = [](const crdt::PieceItem& item) { return item.until_ms > kExpiryMsMax; };
-  if (!piece || (piece->kind != crdt::Piece::Kind::map && piece->kind != crdt::Piece::Kind::stream) ||
+  if (!piece || (piece->kind != crdt::Piece::Kind::map && piece->kind < crdt::Piece::Kind::stream) ||
       std::ranges::any_of(piece->items, is_too_late))
-    return {Errc::invalid, "found other bytes, expected a piece of a hash or a stream"};
+    return {Errc::invalid, "found other bytes, expected a piece of a hash, a stream or a large string"};
   piece->key = request.key;
   keep_shown_values(*piece, stamp.value);
   if (!arg::StoredTimes::of(request)) to_data_times(data, *piece);
-  return crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp, true);
+  auto added = crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp, true);
+  if (added && added->count == static_cast<int64_t>(crdt::PutBackResult::other_list))
+    return crdt::wrong_type();
+  return added;
 }
 
 Result<Response> dump_page(const NodeState& node, Partition& partition, const Request& request) {

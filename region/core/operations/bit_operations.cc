@@ -5,7 +5,10 @@
 #include "crdt/base/size_limits.h"
 #include "crdt/bits/bitmap.h"
 #include "crdt/bits/sketch.h"
+#include "crdt/deltas/extent_items.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/replica/extent_writer.h"
+#include "crdt/replica/piece_type.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
@@ -13,12 +16,83 @@
 #include "region/core/operations/reads.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
+#include "region/request/request_backup.h"
 
 namespace atolldb::region {
 
 namespace {
 
 using crdt::BitField;
+
+// The bytes that a read finds, either whole or in extents.
+struct ReadString {
+  BytesView whole;
+  bool exists = true;
+  const crdt::ExtentString* extents = nullptr;
+
+  uint64_t length() const { return extents != nullptr ? extents->length() : whole.size(); }
+  Bytes bytes(uint64_t offset, uint64_t count) const {
+    return extents != nullptr ? extents->bytes(offset, count)
+                              : Bytes(whole.substr(std::min<size_t>(offset, whole.size()), count));
+  }
+  // Calls `visit(bytes, base, first, end)` for the stored bits of a range, until it returns false. `base` is
+  // the position of the first bit of `bytes`, and the other two positions count from there.
+  template <typename Visit>
+  void walk_bits(uint64_t first, uint64_t end, const Visit& visit) const {
+    if (first >= end) return;
+    if (extents == nullptr) return static_cast<void>(visit(whole, 0, first, end));
+    extents->walk(crdt::slot_at(first / 8), crdt::slot_at((end - 1) / 8), [&](const crdt::ExtentSlot& slot) {
+      const uint64_t base = 8 * crdt::offset_of_slot(slot.number);
+      return visit(slot.bits().bytes(), base, std::max(first, base) - base,
+                   std::min<uint64_t>(end - base, 8 * crdt::kExtentBytes));
+    });
+  }
+  uint64_t count_ones(uint64_t first, uint64_t end) const {
+    uint64_t ones = 0;
+    walk_bits(first, end, [&ones](BytesView part, uint64_t, uint64_t from, uint64_t to) {
+      ones += crdt::count_ones(part, from, to);
+      return true;
+    });
+    return ones;
+  }
+  std::optional<uint64_t> find_bit(bool wanted, uint64_t first, uint64_t end) const {
+    std::optional<uint64_t> found;
+    uint64_t unread = first;
+    walk_bits(first, end, [&](BytesView part, uint64_t base, uint64_t from, uint64_t to) {
+      if (!wanted && base > unread) return false;
+      if (const auto at = crdt::find_bit(part, wanted, from, to)) found = base + *at;
+      unread = base + to;
+      return !found;
+    });
+    return !found && !wanted && unread < end ? std::optional(unread) : found;
+  }
+};
+
+// Returns the field as it lies in the bytes from its first byte on.
+BitField within_first_byte(BitField field) {
+  field.offset %= 8;
+  return field;
+}
+
+size_t bytes_needed_by(const std::vector<BitField>& fields) {
+  size_t size = 0;
+  for (const BitField& field : fields)
+    if (field.action != BitField::Action::get) size = std::max(size, field.bytes_needed());
+  return size;
+}
+
+// Appends the field's reply, and returns whether the bitmap has changed.
+bool apply_bit_field(const BitField& field, Bytes& bitmap, std::vector<Bytes>& replies) {
+  const int64_t before = field.read(bitmap);
+  const std::optional<int64_t> after = field.next_value(before);
+  replies.push_back(after ? std::to_string(field.action == BitField::Action::add ? *after : before)
+                          : Bytes());
+  if (!after || *after == before) return false;
+  field.write(bitmap, *after);
+  return true;
+}
+
+bool sets_one_bit(const BitField& field) { return field.action == BitField::Action::set && field.width == 1; }
 
 Result<std::vector<BitField>> bit_fields_in(const Request& request) {
   auto fields = BitField::decode_all(request.value);
@@ -29,11 +103,15 @@ Result<std::vector<BitField>> bit_fields_in(const Request& request) {
   return std::move(*fields);
 }
 
-Response read_bit_fields(BytesView bitmap, const Request& request) {
+Response read_bit_fields(const ReadString& bitmap, const Request& request) {
   const auto fields = bit_fields_in(request);
   if (!fields) return rejected(fields.error());
   Response response;
-  for (const BitField& field : *fields) response.values.push_back(std::to_string(field.read(bitmap)));
+  for (const BitField& field : *fields) {
+    const BitField local = within_first_byte(field);
+    response.values.push_back(
+        std::to_string(local.read(bitmap.bytes(field.offset / 8, local.bytes_needed()))));
+  }
   return response;
 }
 
@@ -41,49 +119,106 @@ Response read_bit_fields(BytesView bitmap, const Request& request) {
 Response write_bit_fields(StringBuffer& string, const Request& request) {
   const auto fields = bit_fields_in(request);
   if (!fields) return rejected(fields.error());
-  size_t size = string.value.size();
-  for (const BitField& field : *fields)
-    if (field.action != BitField::Action::get) size = std::max(size, field.bytes_needed());
+  const size_t size = std::max(string.value.size(), bytes_needed_by(*fields));
   if (size > limit_of(SizeLimit::value_bytes, crdt::kValueBytesMax))
     return rejected(Errc::too_large, "bit offset is out of range: a bitmap has at most " +
                                          std::to_string(8 * crdt::kValueBytesMax) +
-                                         " bits; spread larger offsets over several keys");
+                                         " bits until all nodes run version 0.6 or later");
   bool has_changed = size > string.value.size();
   string.value.resize(size);
   Response response;
-  for (const BitField& field : *fields) {
-    const int64_t before = field.read(string.value);
-    const std::optional<int64_t> after = field.next_value(before);
-    response.values.push_back(after ? std::to_string(field.action == BitField::Action::add ? *after : before)
-                                    : Bytes());
-    if (!after || *after == before) continue;
-    field.write(string.value, *after);
-    has_changed = true;
-  }
+  for (const BitField& field : *fields) has_changed |= apply_bit_field(field, string.value, response.values);
   if (has_changed) ++string.changes;
   return response;
 }
 
+Result<crdt::Mutation> write_bit_fields(const crdt::KeyState& key, const Request& request, const Dot& dot,
+                                        crdt::Hlc stamp) {
+  const auto fields = bit_fields_in(request);
+  if (!fields) return fields.error();
+  crdt::ExtentWriter string(key, dot, stamp);
+  if (Status opened = crdt::strings::open_in_extents(key, string); !opened) return opened.error();
+  string.grow(bytes_needed_by(*fields));
+  crdt::Mutation out;
+  for (const BitField& field : *fields) {
+    const BitField local = within_first_byte(field);
+    Bytes bytes = string.read(field.offset / 8, local.bytes_needed());
+    if (!apply_bit_field(local, bytes, out.values)) continue;
+    sets_one_bit(field) ? string.set_bit(field.offset, local.read(bytes) != 0)
+                        : string.write(field.offset / 8, bytes);
+  }
+  out.delta = string.finish();
+  return out;
+}
+
 // Answers BITCOUNT and BITPOS. A search without an end finds a zero right behind the string.
-Response scan_bits(BytesView bitmap, bool exists, const Request& request) {
+Response scan_bits(const ReadString& bitmap, const Request& request) {
   const auto from = request.args.empty() ? 0 : crdt::parse_integer(request.args[0]);
   const auto to = request.args.size() < 2 ? -1 : crdt::parse_integer(request.args[1]);
   if (!from || !to) return rejected(Errc::invalid, "value is not an integer or out of range");
-  const int64_t unit = arg::RangeInBits::of(request) ? 1 : 8, size = std::ssize(bitmap) * 8 / unit;
+  const int64_t unit = arg::RangeInBits::of(request) ? 1 : 8,
+                size = static_cast<int64_t>(bitmap.length()) * 8 / unit;
   const auto index = [size](int64_t at) { return std::clamp<int64_t>(at < 0 ? at + size : at, 0, size); };
   const auto first = static_cast<uint64_t>(unit * index(*from));
   const auto end = static_cast<uint64_t>(unit * std::min(index(*to) + 1, size));
   if (request.op == Op::bitcount)
-    return response_with_count(*from < 0 && *from > *to ? 0 : crdt::count_ones(bitmap, first, end));
+    return response_with_count(*from < 0 && *from > *to ? 0 : bitmap.count_ones(first, end));
   const bool wanted = arg::FindsOne::of(request);
-  if (const auto found = crdt::find_bit(bitmap, wanted, first, end)) return response_with_count(*found);
-  const bool finds_padding = !wanted && (!exists || (first < end && request.args.size() < 2));
+  if (const auto found = bitmap.find_bit(wanted, first, end)) return response_with_count(*found);
+  const bool finds_padding = !wanted && (!bitmap.exists || (first < end && request.args.size() < 2));
   return {.number = finds_padding ? static_cast<int64_t>(end) : -1};
 }
 
-Response read_bits(BytesView bitmap, bool exists, const Request& request) {
-  return request.op == Op::bitfield_read ? read_bit_fields(bitmap, request)
-                                         : scan_bits(bitmap, exists, request);
+Response read_as_piece(const crdt::ExtentString& string) {
+  crdt::Piece piece{.kind = crdt::Piece::Kind::extents, .items = {crdt::length_item(string.length())}};
+  size_t bytes = 0;
+  string.walk(crdt::kFirstExtentSlot, crdt::kLastSlot, [&](const crdt::ExtentSlot& slot) {
+    const crdt::BitPlane bits = slot.bits(string.length());
+    if (bits.is_zero()) return true;
+    bytes +=
+        crdt::kBytesOfExtentItem +
+        piece.items.emplace_back(crdt::item_in_slot(slot.number, bits.pack())).values.front().value.size();
+    return bytes <= crdt::kPackedStringBytesMax;
+  });
+  if (bytes > crdt::kPackedStringBytesMax) return rejected(crdt::too_many_extents());
+  Response response{.found = true};
+  response.values.push_back(encode(piece));
+  return response;
+}
+
+Response read_range(const ReadString& string, const Request& request) {
+  std::pair<size_t, size_t> range;
+  if (arg::InExtents::of(request)) {
+    if (string.extents != nullptr && string.length() > crdt::kWholeStringBytesMax)
+      return read_as_piece(*string.extents);
+    range.second = string.length();
+  } else if (!request.args.empty()) {
+    const auto first = crdt::parse_integer(request.args.front()),
+               last = crdt::parse_integer(request.args.back());
+    if (!first || !last) return rejected(Errc::invalid, "value is not an integer or out of range");
+    range = crdt::byte_range(string.length(), *first, *last);
+  }
+  if (range.second > crdt::kValueBytesMax)
+    return rejected(Errc::too_large, "the range has " + std::to_string(range.second) +
+                                         " bytes, and one reply has at most " +
+                                         std::to_string(crdt::kValueBytesMax) + ": read shorter ranges");
+  return {.found = string.exists,
+          .value = string.bytes(range.first, range.second),
+          .number = static_cast<int64_t>(string.length())};
+}
+
+Response read_bits(const ReadString& string, const Request& request) {
+  if (request.op == Op::getrange) return read_range(string, request);
+  return request.op == Op::bitfield_read ? read_bit_fields(string, request) : scan_bits(string, request);
+}
+
+Result<StringBuffer> buffer_of(crdt::KeyState& key, const Request& request) {
+  if (crdt::winning_head(key.string()) != nullptr && request.op != Op::pfadd)
+    return StringBuffer{.is_in_extents = true};
+  Result<Bytes> value = crdt::strings::take_value(key);
+  if (!value) return value.error();
+  return StringBuffer{std::move(*value), key.has_value(), crdt::winning_head(key.string()) != nullptr,
+                      key.deadline(), key.replica().lead()};
 }
 
 Response add_to_sketch(StringBuffer& string, const Request& request) {
@@ -107,17 +242,24 @@ Response add_to_sketch(StringBuffer& string, const Request& request) {
 
 }  // namespace
 
-Result<StringBuffer> StringBuffer::load(crdt::Replica& data, KeyView key) {
-  auto shown = crdt::strings::read(data, key);
-  if (!shown) return shown.error();
-  if (shown->type != crdt::Type::none && shown->type != crdt::Type::string) return crdt::wrong_type();
-  return StringBuffer{std::move(shown->value), shown->type == crdt::Type::string, shown->until_ms,
-                      data.lead()};
+Result<StringBuffer> StringBuffer::load(crdt::Replica& data, const Request& request) {
+  if (Status checked = crdt::check_key(request.key); !checked) return checked.error();
+  crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  return buffer_of(key, request);
+}
+
+// A small bitmap needs extents only to merge the bits of several regions.
+bool StringBuffer::takes(const Request& request, const crdt::Origin& origin) const {
+  if (request.op == Op::pfadd) return true;
+  if (is_in_extents || reads_key(request.op) || !origin.has_extents) return !is_in_extents;
+  const auto fields = bit_fields_in(request);
+  return !fields || !(crdt::strings::needs_extents(value, bytes_needed_by(*fields)) ||
+                      (origin.regions > 1 && std::ranges::any_of(*fields, sets_one_bit)));
 }
 
 Response StringBuffer::perform(const Request& request) {
   if (!has_right_arguments(request)) return rejected(wrong_arguments(request));
-  if (reads_key(request.op)) return read_bits(value, exists, request);
+  if (reads_key(request.op)) return read_bits({value, exists}, request);
   if (has_condition(request)) return rejected(takes_no_condition(request.op));
   Response response =
       request.op == Op::pfadd ? add_to_sketch(*this, request) : write_bit_fields(*this, request);
@@ -140,16 +282,26 @@ Response StringBuffer::expire(const Request& request, crdt::Hlc stamp) {
 
 Response read_string_bytes(crdt::Replica& data, const Request& request) {
   Response response;
-  const auto read = [&](BytesView bitmap) { response = read_bits(bitmap, true, request); };
+  const auto read = [&](BytesView bitmap) { response = read_bits({bitmap}, request); };
   if (crdt::strings::view_plain(data, request.key, std::cref(read))) return response;
-  auto string = StringBuffer::load(data, request.key);
+  if (Status checked = crdt::check_key(request.key); !checked) return rejected(checked.error());
+  crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  if (const auto extents = crdt::ExtentString::shown_by(key))
+    return read_bits({{}, true, &*extents}, request);
+  auto string = buffer_of(key, request);
   return string ? string->perform(request) : rejected(string.error());
 }
 
 Result<crdt::Mutation> write_string_bytes(crdt::Replica& data, const Request& request, const Dot& dot,
                                           crdt::Hlc stamp) {
-  auto string = StringBuffer::load(data, request.key);
+  if (Status checked = crdt::check_key(request.key); !checked) return checked.error();
+  crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  auto string = buffer_of(key, request);
   if (!string) return string.error();
+  if (string->is_in_extents && request.op != Op::pfadd) return write_bit_fields(key, request, dot, stamp);
+  // The buffer has taken the value, so the key is read again.
+  if (!string->takes(request, data.origin()))
+    return write_bit_fields({data, request.key, crdt::KeyState::to_read}, request, dot, stamp);
   Response response = string->perform(request);
   if (response.outcome != Outcome::done) return error_with_cause(response);
   auto mutation = string->changes > 0 ? crdt::strings::set(data, request.key, string->value, dot, stamp)

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/extent_string.h"
 #include "crdt/replica/list_versions.h"
 #include "crdt/replica/mutation.h"
 #include "crdt/replica/piece_type.h"
@@ -167,9 +168,15 @@ class ChangeWalk {
 
   bool needs_whole(const crdt::KeyState& key, const ChangedKey& changed,
                    const std::vector<crdt::RowName>& rows, const Dot& dot) const {
-    const auto is_of_other_type = [&](const crdt::RowName& row) { return type_of(row.tag) != key.type(); };
-    if (key.type() <= crdt::Type::string || changed.whole_from_ms <= cursor_.time_ms ||
+    const crdt::Type form = crdt::dumped_type(key);
+    const auto is_of_other_type = [&](const crdt::RowName& row) { return type_of(row.tag) != form; };
+    if (form <= crdt::Type::string || changed.whole_from_ms <= cursor_.time_ms ||
         std::ranges::any_of(rows, is_of_other_type) || cursor_.interrupted.contains(dot))
+      return true;
+    // A concurrent APPEND may have shortened the string.
+    if (const auto string = crdt::ExtentString::shown_by(key);
+        string && std::ranges::count(rows, crdt::extent_row(0, crdt::kReachSlot)) > 0 &&
+        (cursor_.reordered.contains(dot) || string->has_surplus()))
       return true;
     // The entry's time says nothing about states of the key that only another replica has passed through.
     const auto has_version = [](const crdt::RowName& row) { return crdt::ListVersion::of(row).has_value(); };
@@ -270,24 +277,29 @@ class ChangeWalk {
   // The pages of a large key show different states. Each update in between has its own entry, which follows.
   bool report_whole(const crdt::KeyState& key) {
     FeedCursor::Within& within = cursor_.within;
-    if (within.began.empty() || type_of(first_row().tag) != key.type()) within.row.clear();
+    const crdt::Type form = crdt::dumped_type(key);
+    if (within.began.empty() || type_of(first_row().tag) != form) within.row.clear();
     if (key.type() == crdt::Type::none) {
       begin_change(Change::Kind::deleted, key.name());
       return true;
     }
     const bool begins = within.row.empty();
     Change& change = begin_change(begins ? Change::Kind::whole : Change::Kind::items, key);
-    const crdt::PieceType& type = crdt::piece_type(key.type());
-    if (key.has_value()) add_item(change.piece, type.held(key, crdt::string_row()));
+    const crdt::PieceType& type = crdt::piece_type(form);
+    if (form == crdt::Type::string) add_item(change.piece, type.held(key, crdt::string_row()));
     const crdt::RowName first = first_row();
     size_t visited = 0;
-    const auto visit = [&](BytesView row_key, BytesView bytes) {
-      const crdt::RowName row = crdt::name_in(row_key);
-      if (visited++ > 0 && is_full()) return pause_at(row, change);
+    const auto add = [&](const crdt::RowName& name, crdt::Row&& row) {
+      if (visited++ > 0 && is_full()) return pause_at(name, change);
       ++work_;
-      if (crdt::holds_live(bytes)) add_item(change.piece, crdt::decode_stored(row, bytes));
+      if (!row.live.empty()) add_item(change.piece, std::move(row));
       return true;
     };
+    const auto visit = [&](BytesView row_key, BytesView bytes) {
+      const crdt::RowName name = crdt::name_in(row_key);
+      return add(name, crdt::holds_live(bytes) ? crdt::decode_stored(name, bytes) : crdt::Row());
+    };
+    if (form == crdt::Type::extents) crdt::walk_extent_items(key, crdt::slot_in(first.id), std::cref(add));
     for (const crdt::Collection& one : crdt::kCollections)
       if (one.type == key.type() && one.tag >= first.tag && !change.continues)
         key.walk_items(one.tag, one.tag == first.tag ? crdt::id_before(first.id) : Bytes(), std::cref(visit));
@@ -297,7 +309,7 @@ class ChangeWalk {
   }
 
   bool report_items(const crdt::KeyState& key, std::vector<crdt::RowName>&& rows, Reported& reported) {
-    const crdt::PieceType& type = crdt::piece_type(key.type());
+    const crdt::PieceType& type = crdt::piece_type(crdt::dumped_type(key));
     const crdt::RowName first = first_row();
     // A continuation skips rows, so it cannot speak for the later updates of this page.
     const size_t position = reported.items.value_or(page_.changes.size());
@@ -349,7 +361,7 @@ class ChangeWalk {
   }
   Change& begin_change(Change::Kind kind, const crdt::KeyState& key) {
     Change& change = begin_change(kind, key.name());
-    change.piece.kind = static_cast<crdt::Piece::Kind>(key.type());
+    change.piece.kind = static_cast<crdt::Piece::Kind>(crdt::dumped_type(key));
     change.piece.until_ms = crdt::to_piece_time(key.deadline());
     return change;
   }

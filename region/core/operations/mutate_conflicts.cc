@@ -7,6 +7,7 @@
 #include "crdt/deltas/context_codec.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/conflicts.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/journal.h"
 #include "crdt/types/fields.h"
 #include "crdt/types/strings/strings.h"
@@ -143,11 +144,16 @@ Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partit
 Result<crdt::Mutation> drop_conflicts(const NodeState& node, Partition& partition, const Request& request,
                                       const Dot& dot, crdt::Hlc) {
   std::vector<crdt::RowName> records;
-  for (const crdt::Conflict& one :
-       find(node, partition, request.key, {request.args.begin(), request.args.end()}))
+  const auto found = find(node, partition, request.key, {request.args.begin(), request.args.end()});
+  for (const crdt::Conflict& one : found)
     if (one.lost) records.push_back(crdt::record_row(one));
   if (records.empty()) return none(partition);
-  return crdt::expire_records(partition.data(), request.key, records, dot);
+  std::ranges::sort(records);
+  records.erase(std::unique(records.begin(), records.end()), records.end());
+  Result<crdt::Mutation> out = crdt::expire_records(partition.data(), request.key, records, dot);
+  if (out)
+    crdt::drop_extent_losses({partition.data(), request.key, crdt::KeyState::to_read}, found, dot, *out);
+  return out;
 }
 
 }  // namespace atolldb::region

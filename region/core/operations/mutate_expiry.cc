@@ -231,7 +231,7 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
                            !crdt::only_removes(*mutation.delta) &&
                            (request.op != Op::hsetex || arg::IfNoField::of(request));
   if (reads_first || request.condition == Condition::absent ||
-      (arg::SparesExpired::of(request) && request.op != Op::del))
+      (arg::SparesExpired::of(request) && request.op != Op::del && request.op != Op::store_extents))
     crdt::spare_expired(data, *mutation.delta);
   if (stores_beside_expired(data, request)) remove_only_unexpired(data, *mutation.delta);
   crdt::date(data, *mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);

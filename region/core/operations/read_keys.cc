@@ -6,6 +6,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/ensure.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/replica/extent_string.h"
 #include "crdt/rows/row_key.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
@@ -279,8 +280,10 @@ Response read_type(crdt::Replica& data, const Request& request) {
   const crdt::Type type = data.type(request.key);
   response.found = type != crdt::Type::none;
   if (response.found) response.value = name_of(type);
-  if ((type == crdt::Type::map || type == crdt::Type::stream) && !request.args.empty() &&
-      request.args.front() == kCopiedInPieces)
+  if (!request.args.empty() && request.args.front() == kCopiedInPieces &&
+      (type == crdt::Type::map || type == crdt::Type::stream ||
+       (type == crdt::Type::string &&
+        crdt::dumped_type({data, request.key, crdt::KeyState::to_read}) == crdt::Type::extents)))
     response.value = kCopiedInPieces;
   const uint64_t until_ms = response.found ? crdt::life_of(data, request.key).until_ms : crdt::kNever;
   if (until_ms == crdt::kNever) return response;

@@ -1,6 +1,8 @@
 // The handlers of strings and counters.
 
+#include "crdt/deltas/extent_items.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/replica/extent_writer.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
@@ -9,6 +11,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
+#include "region/request/request_backup.h"
 #include "region/request/value_condition.h"
 
 namespace atolldb::region {
@@ -29,19 +32,42 @@ Result<std::optional<Bytes>> string_at(crdt::Replica& data, KeyView key) {
 }
 
 // Begins as Redis says it: programs look for these words.
-Error too_long() {
-  return {Errc::too_large,
-          "string exceeds maximum allowed size (" + std::to_string(crdt::kValueBytesMax) + " bytes)"};
+Error too_long(uint64_t bytes_max) {
+  return {Errc::too_large, "string exceeds maximum allowed size (" + std::to_string(bytes_max) + " bytes)"};
 }
 
-// Writes the request's value into the string at `offset`, and counts the string's new length.
-Result<Mutation> write_at(crdt::Replica& data, const Request& request, Bytes&& value, uint64_t offset,
+Result<Mutation> write_in_extents(const crdt::KeyState& key, BytesView bytes, std::optional<uint64_t> offset,
+                                  const Dot& dot, crdt::Hlc stamp) {
+  crdt::ExtentWriter string(key, dot, stamp);
+  if (Status opened = crdt::strings::open_in_extents(key, string); !opened) return opened.error();
+  if (bytes.empty()) return Mutation{.count = static_cast<int64_t>(string.length())};
+  if (offset.value_or(string.length()) + bytes.size() > crdt::kStringBytesMax)
+    return too_long(crdt::kStringBytesMax);
+  if (Status fits = crdt::check_value(bytes); !fits) return fits.error();
+  if (offset) string.grow(*offset + bytes.size());
+  offset ? string.write(*offset, bytes) : string.append(bytes);
+  return Mutation{string.finish(), static_cast<int64_t>(string.length())};
+}
+
+// Writes the request's value into the string at `offset`, or else appends the value. Counts the string's new
+// length.
+Result<Mutation> write_at(crdt::Replica& data, const Request& request, std::optional<uint64_t> offset,
                           const Dot& dot, crdt::Hlc stamp) {
-  if (offset + request.value.size() > crdt::kValueBytesMax) return too_long();
-  if (value.size() < offset) value.resize(offset);
-  value.replace(offset, request.value.size(), request.value);
-  auto mutation = crdt::strings::set(data, request.key, value, dot, stamp);
-  if (mutation) mutation->count = std::ssize(value);
+  if (Status checked = crdt::check_key(request.key); !checked) return checked.error();
+  crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  if (crdt::winning_head(key.string()) != nullptr)
+    return write_in_extents(key, request.value, offset, dot, stamp);
+  Result<Bytes> value = crdt::strings::take_value(key);
+  if (!value) return value.error();
+  if (request.value.empty() && (offset || key.has_value())) return Mutation{.count = std::ssize(*value)};
+  const uint64_t first = offset.value_or(value->size()), end = first + request.value.size();
+  if (data.origin().has_extents && crdt::strings::needs_extents(*value, end))
+    return write_in_extents({data, request.key, crdt::KeyState::to_read}, request.value, offset, dot, stamp);
+  if (end > crdt::kValueBytesMax) return too_long(crdt::kValueBytesMax);
+  if (value->size() < first) value->resize(first);
+  value->replace(first, request.value.size(), request.value);
+  auto mutation = crdt::strings::set(data, request.key, *value, dot, stamp);
+  if (mutation) mutation->count = std::ssize(*value);
   return mutation;
 }
 
@@ -118,22 +144,24 @@ Result<Mutation> add_to_counter(crdt::Replica& data, const Request& request, con
 
 Result<Mutation> append_to_string(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
-  auto found = string_at(data, request.key);
-  if (!found) return found.error();
-  Bytes value = found->value_or(Bytes());
-  if (request.value.empty() && *found) return Mutation{.count = std::ssize(value)};
-  const size_t end = value.size();
-  return write_at(data, request, std::move(value), end, dot, stamp);
+  return write_at(data, request, std::nullopt, dot, stamp);
 }
 
 Result<Mutation> set_range(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
   if (arg::Offset::of(request) < 0) return {Errc::invalid, "offset is out of range"};
-  const auto offset = static_cast<uint64_t>(arg::Offset::of(request));
-  auto found = string_at(data, request.key);
-  if (!found) return found.error();
-  Bytes value = found->value_or(Bytes());
-  if (request.value.empty()) return Mutation{.count = std::ssize(value)};
-  return write_at(data, request, std::move(value), offset, dot, stamp);
+  return write_at(data, request, static_cast<uint64_t>(arg::Offset::of(request)), dot, stamp);
+}
+
+Result<Mutation> store_string_in_extents(crdt::Replica& data, const Request& request, const Dot& dot,
+                                         crdt::Hlc stamp) {
+  if (request.args.empty()) return Mutation{};
+  if (Status checked = crdt::check_key(request.key); !checked) return checked.error();
+  const auto piece = decode_piece(request.args.front());
+  if (!piece || piece->kind != crdt::Piece::Kind::extents)
+    return {Errc::invalid, "found other bytes, expected a string in pieces"};
+  const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  return crdt::store_extents(key, piece->items, !arg::SparesExpired::of(request) || !key.expired(), dot,
+                             stamp);
 }
 
 Result<Mutation> get_and_delete(crdt::Replica& data, const Request& request, const Dot& dot,

@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/fields.h"
+#include "crdt/replica/extent_string.h"
 #include "crdt/replica/key_state.h"
 #include "crdt/replica/list_versions.h"
 
@@ -35,7 +36,42 @@ uint64_t reaches_other_items_from(const crdt::Part& part, const std::vector<crdt
   return from_ms;
 }
 
+// Returns whether the part changes only extents or the TTL of a string.
+bool changes_string_in_place(const crdt::Part& part) {
+  if (part.name.tag != crdt::RowTag::string)
+    return part.name.tag == crdt::RowTag::extent || part.name.tag == crdt::RowTag::journal;
+  return part.context == crdt::Part::kNoContext && !part.timers.empty() &&
+         std::ranges::none_of(part.timers, &crdt::Timer::of_items) &&
+         std::ranges::none_of(part.live, &crdt::Live::is_added);
+}
+
+// A reader has a small string whole, and lacks the surplus that a longer string would show.
+uint64_t string_whole_from_ms(const crdt::KeyState& key, const crdt::SectionView& section) {
+  const auto string = crdt::ExtentString::shown_by(key);
+  if (!string || string->length() <= crdt::kWholeStringBytesMax) return 0;
+  uint64_t from_ms = key.deadline();
+  for (const crdt::Part& part : section.parts) {
+    if (part.name.tag == crdt::RowTag::extent && crdt::slot_in(part.name.id) < crdt::kFirstExtentSlot &&
+        string->has_surplus())
+      return 0;
+    // A timer that has begun after an expiry cannot bring the expired values back.
+    for (const crdt::Timer& timer : part.timers) {
+      if (key.expired() &&
+          !(timer.scope && timer.scope->renews && key.lifetimes().passed() <= timer.since.wall_ms()))
+        return 0;
+      from_ms = std::min({from_ms, timer.until_ms, crdt::kNever - 1});
+    }
+  }
+  return from_ms;
+}
+
 uint64_t whole_from_ms(const crdt::Replica& data, const crdt::SectionView& section, uint64_t now_ms) {
+  const auto is_record = [](const crdt::Part& part) { return part.name.tag == crdt::RowTag::journal; };
+  if (std::ranges::all_of(section.parts, changes_string_in_place) &&
+      !std::ranges::all_of(section.parts, is_record)) {
+    const crdt::ReadTime::Rewound at_entry(data.read_time(), std::max(now_ms, data.time()));
+    return string_whole_from_ms({data, section.key, crdt::KeyState::to_read}, section);
+  }
   if (std::ranges::any_of(section.parts, changes_whole_key) && !canary("feed_clear_as_items")) return 0;
   if (crdt::may_switch_versions(data, section)) return 0;
   if (canary("feed_extension_as_items")) return crdt::kNever;
@@ -91,7 +127,9 @@ void append_section(Bytes& block, const crdt::Replica& data, const crdt::Section
   const auto items = static_cast<size_t>(std::ranges::count_if(section.parts, is_item));
   crdt::Writer(block).bin_header(items * kPackedRowBytes);
   for (const crdt::Part& part : section.parts)
-    if (is_item(part)) append_packed(block, part.name);
+    if (is_item(part))
+      append_packed(block,
+                    part.name.tag == crdt::RowTag::extent ? crdt::without_layer(part.name) : part.name);
 }
 
 const ChangeEntry* ChangeEntries::next() {

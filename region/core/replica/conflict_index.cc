@@ -1,12 +1,14 @@
 #include "region/core/replica/conflict_index.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/replica/conflicts.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/types/fields.h"
 #include "crdt/types/plain_items.h"
 #include "crdt/types/strings/strings.h"
@@ -38,6 +40,10 @@ bool may_leave_values(const crdt::SectionView& section) {
             : crdt::is_item_with_value(part.name.tag) && part.context == crdt::Part::kNoContext;
     return with_context && std::ranges::any_of(part.live, is_value);
   });
+}
+
+bool lists_lost_values(crdt::RowTag tag) {
+  return tag == crdt::RowTag::journal || tag == crdt::RowTag::extent;
 }
 
 crdt::RowTag tag_of(BytesView name) { return static_cast<crdt::RowTag>(name[kBeforeHash + 8] & 0xf); }
@@ -98,7 +104,10 @@ Bytes ConflictIndex::count_of_reads() const {
 }
 
 Bytes ConflictIndex::value_of(KeyView key, const crdt::RowName& place) const {
-  if (place.tag == crdt::RowTag::journal) return {};
+  // The context of a string in extents would cost a walk for each write.
+  if (lists_lost_values(place.tag) ||
+      (place.tag == crdt::RowTag::string && crdt::KeyRows(data_, key).has_items(crdt::RowTag::extent)))
+    return {};
   const std::vector<crdt::Conflict> open = place.tag == crdt::RowTag::string
                                                ? std::vector<crdt::Conflict>()
                                                : crdt::conflicts_at(data_, key, place);
@@ -127,14 +136,18 @@ bool ConflictIndex::set(const KeyPlace& at, KeyView key, const crdt::RowName& pl
   const bool was_listed = store_.get_meta(name, value) == storage::Found::yes;
   const bool is_unread = was_listed && counting_in_ != 0 && value.starts_with(count_of_reads());
   if (was_listed == in_conflict && !is_unread) return false;
-  if (was_listed != in_conflict && place.tag != crdt::RowTag::journal) open_ += in_conflict ? 1 : -1;
+  if (was_listed != in_conflict && !lists_lost_values(place.tag)) open_ += in_conflict ? 1 : -1;
   batch.meta.push_back({std::move(name), in_conflict ? std::optional(value_of(key, place)) : std::nullopt});
   return in_conflict && !was_listed;
 }
 
 bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place,
                             storage::Batch& batch) {
-  const bool in_conflict = crdt::in_conflict(data_, key, place);
+  return note(at, key, place, crdt::in_conflict(data_, key, place), batch);
+}
+
+bool ConflictIndex::note(const KeyPlace& at, KeyView key, const crdt::RowName& place, bool in_conflict,
+                         storage::Batch& batch) {
   if (!in_conflict && !listed_.may_have(at.hash)) return false;
   listed_.add(at.hash);
   return set(at, key, place, in_conflict, batch);
@@ -155,12 +168,37 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& s
   const auto look = [&](const crdt::RowName& place) {
     if (look_at(at, section.key, place, batch)) out.push_back(place);
   };
-  if (!looks_later) look(crdt::string_row());
+  bool has_item_rows = looks_later;
+  const crdt::RowName string = crdt::string_row();
+  if (!looks_later &&
+      note(at, section.key, string, crdt::in_conflict(data_, section.key, string, &has_item_rows), batch))
+    out.push_back(string);
+  if (has_item_rows || watched) look_at_extents(at, section, batch, out);
   if (journals || watched) look(crdt::journal_place());
   for (const crdt::Part& part : section.parts)
-    if (crdt::is_item_with_value(part.name.tag)) look(part.name);
+    if (crdt::is_item_with_value(part.name.tag) && part.name.tag != crdt::RowTag::extent) look(part.name);
   if (watched && clears_items(section)) look_at_others(at, section, batch);
   return out;
+}
+
+// An update of the string row can turn a layer into an orphan, or bring an orphan's head.
+void ConflictIndex::look_at_extents(const KeyPlace& at, const crdt::SectionView& section,
+                                    storage::Batch& batch, std::vector<crdt::RowName>& new_places) {
+  std::set<uint64_t> slots;
+  for (const crdt::Part& part : section.parts) {
+    if (part.name.tag == crdt::RowTag::extent)
+      slots.insert({crdt::kReachSlot, crdt::slot_in(crdt::without_layer(part.name).id)});
+    if (part.name.tag == crdt::RowTag::string &&
+        crdt::KeyRows(data_, section.key).has_items(crdt::RowTag::extent))
+      slots.insert(crdt::kReachSlot);
+  }
+  if (slots.empty()) return;
+  const crdt::ReadTime::Rewound any(data_.read_time());
+  const crdt::KeyState key(data_, section.key, crdt::KeyState::to_read);
+  const crdt::ExtentLosses losses(key);
+  for (const uint64_t slot : slots)
+    if (note(at, section.key, crdt::extent_row(0, slot), losses.has_any_at(slot), batch))
+      new_places.push_back(crdt::extent_row(0, slot));
 }
 
 // A delete of a whole key names no fields, so all of the key's fields in the index are checked.
@@ -192,7 +230,7 @@ void ConflictIndex::restore(uint32_t start) {
   if (noted_ != start) read_again(~crdt::Leaves());
   store_.walk_meta(begin() + '\0', begin() + Bytes(kBeforeKey, '\xff'), [this](BytesView name, BytesView) {
     listed_.add(hash_in_entry(name));
-    if (tag_of(name) != crdt::RowTag::journal) ++open_;
+    if (!lists_lost_values(tag_of(name))) ++open_;
     return true;
   });
 }
@@ -238,7 +276,7 @@ size_t ConflictIndex::drop_outdated(size_t entries_max, storage::Batch& batch) {
     if (!crdt::in_conflict(data_, entry.key, entry.place))
       set(placement_.place(entry.key), entry.key, entry.place, false, batch);
   for (Bytes& name : some.orphans) {
-    if (tag_of(name) != crdt::RowTag::journal) --open_;
+    if (!lists_lost_values(tag_of(name))) --open_;
     batch.meta.push_back({std::move(name), std::nullopt});
   }
   cursor_ = std::move(some.next);

@@ -96,6 +96,10 @@ class ConflictIndex {
   Bytes name_of(const KeyPlace& at, KeyView key, const crdt::RowName& place) const;
   Bytes begin() const;
   static Bytes kept_since(uint32_t start);
+  bool note(const KeyPlace& at, KeyView key, const crdt::RowName& place, bool in_conflict,
+            storage::Batch& batch);
+  void look_at_extents(const KeyPlace& at, const crdt::SectionView& section, storage::Batch& batch,
+                       std::vector<crdt::RowName>& new_places);
   void look_at_others(const KeyPlace& at, const crdt::SectionView& section, storage::Batch& batch);
   bool look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place, storage::Batch& batch);
   bool set(const KeyPlace& at, KeyView key, const crdt::RowName& place, bool in_conflict,

@@ -14,7 +14,8 @@ inline crdt::Origin origin_of(const NodeState& node) {
       .versions_lists = node.compatibility.allows(Feature::list_versions),
       .records_basis = node.topology.regions.size() > 1 && node.compatibility.allows(Feature::sibling_basis),
       .packed_from =
-          node.compatibility.allows(Feature::packed_items) ? node.clears.merged_at_once_max : SIZE_MAX};
+          node.compatibility.allows(Feature::packed_items) ? node.clears.merged_at_once_max : SIZE_MAX,
+      .has_extents = node.compatibility.allows(Feature::extents)};
 }
 
 }  // namespace atolldb::region

@@ -79,14 +79,16 @@ class PartTimes {
 
   void read_value() {
     const size_t parts = key_.string().live.size() + key_.totals().size();
-    if (!key_.altered() && parts <= (key_.has_item_rows() ? 0 : 1)) return;
+    const bool has_collections = key_.has_item_rows() && !(key_.has_value() && key_.hidden_types().empty() &&
+                                                           key_.has_items(crdt::RowTag::extent));
+    if (!key_.altered() && parts <= (has_collections ? 0 : 1)) return;
     std::vector<uint64_t> times;
     add_times(crdt::RowTag::string, key_.stored_string(), &Expiry::until_ms, times);
     for (const crdt::HeldRow& total : key_.totals())
       add_times(crdt::RowTag::total, key_.stored(total.name), &Expiry::until_ms, times);
     found_.rows_read += parts;
     // The reader knows when the last part expires.
-    if (!key_.has_item_rows()) std::erase(times, std::ranges::max(times));
+    if (!has_collections) std::erase(times, std::ranges::max(times));
     for (const uint64_t at_ms : times) note_of_key(at_ms);
   }
 

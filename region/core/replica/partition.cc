@@ -223,7 +223,8 @@ void Partition::index_merged(const crdt::SectionView& section, bool fresh, stora
       for (const crdt::Conflict& open : crdt::conflicts_at(data_, section.key, place))
         work_.counted.conflicts.add(open, region_of);
   for (const crdt::Conflict& lost : crdt::written_down(section.parts))
-    work_.counted.conflicts.add(lost, region_of);
+    if (lost.row != crdt::RowTag::extent)
+      work_.counted.conflicts.add(lost, region_of);  // The first loop has counted lost extents.
 }
 
 void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,

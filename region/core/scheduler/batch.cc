@@ -81,9 +81,13 @@ Batch::Ran Batch::run_read(const Request& read) {
 
 // The first copy of the string has no weight, because sharing that copy is the purpose of the batch.
 Batch::Ran Batch::run_on_string_bytes(const Request& request) {
-  const KeyDraft* key = draft_.use(request.key);
+  KeyDraft* key = draft_.use(request.key);
   if (key == nullptr) return {Progress::blocked};
   const size_t loaded = key->loaded_bytes();
+  if (!key->choose_buffer(request)) {
+    if (arg::RangeInBits::belongs_to(request.op)) weight_ += kBatchWeightMax;  // It may scan all extents.
+    return reads_key(request.op) ? run_read(request) : run_write(request);
+  }
   const uint64_t changes = key->buffered_changes();
   Response response = draft_.perform(request);
   const size_t passed = key->loaded_bytes() - (reads_key(request.op) && response.values.empty() ? 0 : loaded);
@@ -94,7 +98,7 @@ Batch::Ran Batch::run_on_string_bytes(const Request& request) {
 Batch::Ran Batch::run_write(const Request& write) {
   KeyDraft* key = draft_.use(write.key);
   if (key == nullptr) return {Progress::blocked};
-  if (key->uses_buffer(write)) return run_on_string_bytes(write);
+  if (key->choose_buffer(write)) return run_on_string_bytes(write);
   // The update needs a context (rule 12), which an increment would lack without a draft.
   if (!has_trait(write.op, op_table::kBatched | op_table::kSetsItems)) key->end_direct_access();
   weight_ += items_searched_by(write, *key) / kReadsOfBatchedRow;

@@ -26,7 +26,10 @@ constexpr size_t kBytesOfBufferRow = 256;
 
 // Returns whether the update sets or deletes the whole key. EXPIRE deletes the key if the time has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
-  if (has_trait(request.op, op_table::kAddsItems)) return false;
+  const auto adds_extent = [](const crdt::Part& part) {
+    return part.name.tag == crdt::RowTag::extent && !part.live.empty();
+  };
+  if (has_trait(request.op, op_table::kAddsItems) || delta.any_part(adds_extent)) return false;
   // A DEL that spares expired values removes the other values one by one.
   if (request.op == Op::del) return delta.parts.front().name.tag == crdt::RowTag::header;
   if (!has_trait(request.op, op_table::kChangesTtl)) return has_trait(request.op, op_table::kReplacesKey);
@@ -120,7 +123,7 @@ size_t KeyDraft::value_bytes() const {
 // A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
 // final dots yet, so siblings cannot be read after a write.
 Response KeyDraft::perform(const Request& request, GrantList* grants) {
-  if (uses_buffer(request)) return perform_on_buffer(request);
+  if (choose_buffer(request)) return perform_on_buffer(request);
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
   if (reads_key(request.op)) {
@@ -136,22 +139,31 @@ Response KeyDraft::perform(const Request& request, GrantList* grants) {
   return response_of(request, *mutation);
 }
 
-// A change pays in advance for the flush, which may happen when no meter is set.
-Response KeyDraft::perform_on_buffer(const Request& request) {
+bool KeyDraft::choose_buffer(const Request& request) {
+  if (!has_trait(request.op, op_table::kOnStringBytes))
+    return buffer_ && buffer_->takes_expire(request, stamp());
   if (!buffer_) {
-    Result<StringBuffer> loaded = StringBuffer::load(data(), key_);
-    if (!loaded) return rejected(loaded.error());
+    if (is_in_extents_ && request.op != Op::pfadd) return false;
+    Result<StringBuffer> loaded = StringBuffer::load(data(), request);
+    is_in_extents_ = loaded && loaded->is_in_extents;
+    if (!loaded || (is_in_extents_ && request.op != Op::pfadd)) return false;
     buffer_ = std::make_unique<StringBuffer>(std::move(*loaded));
     loaded_bytes_ += buffer_->value.size();
     count_results(buffer_->value.size(), {});
   }
+  return buffer_->takes(request, setting_.origin);
+}
+
+// A change pays in advance for the flush, which may happen when no meter is set.
+Response KeyDraft::perform_on_buffer(const Request& request) {
   const uint64_t changes = buffered_changes();
   const size_t paid_rows = changes > 0 ? buffer_->value.size() / kBytesOfBufferRow : 0;
   const bool is_expire = request.op == Op::expire;
   Response response = is_expire ? buffer_->expire(request, stamp()) : buffer_->perform(request);
   const size_t all_rows = buffer_->value.size() / kBytesOfBufferRow;
   // An operation without a result for each field may have scanned the whole string.
-  count_results(response.values.empty() && !is_expire ? all_rows * kBytesOfResultRow : 0, response.values);
+  const bool scans = response.values.empty() && !is_expire && request.op != Op::getrange;
+  count_results(scans ? all_rows * kBytesOfResultRow : response.value.size(), response.values);
   if (buffered_changes() == changes) return response;
   for (size_t row = paid_rows; meter_ != nullptr && row <= all_rows; ++row) meter_->count({}, true);
   layers_.back()->has_changes = true;
@@ -242,7 +254,10 @@ void KeyDraft::enter_delta(const Request& write, crdt::Mutation& mutation) {
   if (has_trait(write.op, op_table::kExpiresFields))
     first_field_expiry_ =
         std::min(first_field_expiry_, first_replaced_expiry(stored_, delta, setting_.stamp.wall_ms()));
-  if (replaces_key(write, delta)) string_bytes_ = item_bytes_ = 0;
+  if (replaces_key(write, delta)) {
+    string_bytes_ = item_bytes_ = 0;
+    is_in_extents_ = false;
+  }
   if (const size_t bytes = count_values(delta); only) {
     std::ranges::move(delta.parts, std::back_inserter(only->parts));
   } else if (&shown == &stored_) {

@@ -45,6 +45,7 @@ class KeyDraft {
 
   const Key& key() const { return key_; }
   crdt::Hlc stamp() const { return setting_.stamp; }
+  const crdt::Origin& origin() const { return setting_.origin; }
   const Dot& first_dot() const { return setting_.first_dot; }
   void set_meter(Meter* meter) { meter_ = meter; }
   void end_direct_access() { setting_.direct = nullptr; }
@@ -63,11 +64,9 @@ class KeyDraft {
   enum class Clearing : uint8_t { unneeded, more, done };
   Clearing prepare_clear(const Request& write, size_t rows_max);
 
-  // Returns whether perform() runs the request on the string buffer, which is cheaper than its two halves.
-  bool uses_buffer(const Request& request) const {
-    return has_trait(request.op, op_table::kOnStringBytes) ||
-           (buffer_ && buffer_->takes_expire(request, stamp()));
-  }
+  // Returns whether perform() runs the request on the string buffer, which is cheaper than its two halves. It
+  // may load the buffer to find that out.
+  bool choose_buffer(const Request& request);
   // Frees the string buffer unless it has changes.
   void trim_buffer() {
     if (!has_buffered_changes()) buffer_.reset();
@@ -162,6 +161,8 @@ class KeyDraft {
   // Consecutive operations with the trait kOnStringBytes share this copy of the key's string.
   std::unique_ptr<StringBuffer> buffer_;
   size_t loaded_bytes_ = 0;
+  bool is_in_extents_ =
+      false;  // A request has found the string in extents, so the buffer is not tried again.
   uint64_t first_field_expiry_ = crdt::kNever;
   bool shares_rows_ = false;
   size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`

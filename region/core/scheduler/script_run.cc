@@ -76,14 +76,15 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     budget.spend(kRequestSteps);
     if (!tokens_.empty() && request.op == Op::get) return read_beside_tokens(request);
     if (reads_key(request.op)) return draft_.perform(request);
-    // SETRANGE is charged in advance, because it pads the value in memory before any row is written.
-    if (request.op == Op::setrange && !request.value.empty() &&
+    KeyDraft* key = draft_.use(request.key);
+    if (key == nullptr) return {};
+    // Without extents, SETRANGE is charged in advance, because it pads the value in memory before any row is
+    // written.
+    if (request.op == Op::setrange && !key->origin().has_extents && !request.value.empty() &&
         !budget.spend_bytes(
             static_cast<size_t>(std::clamp<int64_t>(arg::Offset::of(request), 0, crdt::kValueBytesMax))))
       return {};
-    KeyDraft* key = draft_.use(request.key);
-    if (key == nullptr) return {};
-    if (key->uses_buffer(request)) {
+    if (key->choose_buffer(request)) {
       Response response = draft_.perform(request);
       budget.take_memory(bytes_of(request));
       if (draft_.further_bytes() > ScriptBudget::kMemoryBytesMax)

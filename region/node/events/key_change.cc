@@ -70,7 +70,7 @@ KeyChange::KeyChange(const crdt::KeyState& before, const crdt::Delta& delta,
       adds = true;
       note_write(before, part.name, live);
     }
-    if (adds || !crdt::is_item(part.name.tag)) continue;
+    if (adds || !crdt::is_item(part.name.tag) || part.name.tag == crdt::RowTag::extent) continue;
     removes_items = true;
     if (part.name.tag == crdt::RowTag::stream_state)
       note_stream_state(before, part.name, nullptr);
@@ -90,7 +90,7 @@ std::optional<crdt::Live> KeyChange::read_item(const crdt::KeyState& before, con
 }
 
 void KeyChange::note_write(const crdt::KeyState& before, const crdt::RowName& name, const crdt::Live& added) {
-  written_type_ = type_of(name.tag);
+  written_type_ = name.tag == crdt::RowTag::extent ? crdt::Type::string : type_of(name.tag);
   // As in Redis, adding a member again changes nothing, although Atoll replicates it.
   const auto add_unless_equal = [&](Event event) {
     if (written_.has(event)) return;

@@ -1,11 +1,13 @@
 // Bitmaps and bit fields. GETBIT and SETBIT use a field of one bit.
 
 #include <algorithm>
-#include <cstring>
 #include <functional>
+#include <map>
 
 #include "crdt/bits/bitmap.h"
+#include "crdt/deltas/extent_items.h"
 #include "region/request/arguments.h"
+#include "region/request/request_backup.h"
 #include "region/resp/dispatch/commands.h"
 
 namespace atolldb::resp {
@@ -130,43 +132,107 @@ void bitpos(Call& call) {
 
 // -- BITOP
 
-// The shorter bitmap is padded with zeros.
-template <typename Operator>
-void combine_bitmaps(Bytes& result, Bytes&& other) {
-  const size_t size = std::max(result.size(), other.size());
-  result.resize(size);
-  other.resize(size);
-  size_t at = 0;
-  for (uint64_t left = 0, right = 0; at + sizeof left <= size; at += sizeof left) {
-    std::memcpy(&left, &result[at], sizeof left);
-    std::memcpy(&right, &other[at], sizeof right);
-    left = Operator()(left, right);
-    std::memcpy(&result[at], &left, sizeof left);
+// The result of BITOP so far. It holds only the extents that are not all zeros, in their packed form.
+class CombinedBitmap {
+ public:
+  size_t bytes() const { return bytes_; }
+  uint64_t length() const { return length_; }
+
+  // `source` answers Op::get, or Op::getrange with InExtents.
+  Status add(BytesView operation, const Response& source) {
+    const auto piece = source.values.empty() ? crdt::piece_in_extents(source.value)
+                                             : region::decode_piece(source.values.front());
+    if (!piece) return piece.error();
+    has_extents_ = has_extents_ || !source.values.empty();
+    length_ = std::max(length_, crdt::length_in(piece->items.front()));
+    std::map<uint64_t, Bytes> before = std::exchange(extents_, {});
+    bytes_ = 0;
+    for (const crdt::PieceItem& item : std::span(piece->items).subspan(1)) {
+      crdt::BitPlane bits = take(before, crdt::slot_of_item(item));
+      const crdt::BitPlane other = crdt::plane_in(item);
+      const auto apply = [&](auto combine) {
+        std::ranges::transform(bits.words, other.words, bits.words.begin(), combine);
+      };
+      operation == "and"  ? apply(std::bit_and())
+      : operation == "or" ? apply(std::bit_or())
+                          : apply(std::bit_xor());
+      put(crdt::slot_of_item(item), bits);
+    }
+    if (operation == "and") before.clear();
+    for (const auto& [slot, packed] : before) bytes_ += crdt::kBytesOfExtentItem + packed.size();
+    extents_.merge(before);
+    return check_size();
   }
-  for (; at < size; ++at) result[at] = static_cast<char>(Operator()(result[at], other[at]));
-}
+
+  Status invert() {
+    std::map<uint64_t, Bytes> before = std::exchange(extents_, {});
+    bytes_ = 0;
+    for (uint64_t at = 0; at < length_ && check_size(); at += crdt::kExtentBytes) {
+      crdt::BitPlane bits = take(before, crdt::slot_at(at));
+      for (uint64_t& word : bits.words) word = ~word;
+      put(crdt::slot_at(at), crdt::BitPlane::of(bits.bytes().substr(0, length_ - at)));
+    }
+    return check_size();
+  }
+
+  // The result is stored in extents if any source is.
+  Request take_write(BytesView key) {
+    Request write = request_of(has_extents_ ? Op::store_extents : length_ > 0 ? Op::set : Op::del, key);
+    if (has_extents_) {
+      crdt::Piece piece{.kind = crdt::Piece::Kind::extents, .items = {crdt::length_item(length_)}};
+      for (auto& [slot, packed] : std::exchange(extents_, {}))
+        piece.items.push_back(crdt::item_in_slot(slot, std::move(packed)));
+      write.args.push_back(region::encode(piece));
+      return write;
+    }
+    write.value.resize(length_);
+    for (const auto& [slot, packed] : std::exchange(extents_, {})) {
+      const uint64_t at = crdt::offset_of_slot(slot);
+      crdt::BitPlane::unpack(packed).bytes().copy(&write.value[at], length_ - at);
+    }
+    return write;
+  }
+
+ private:
+  static crdt::BitPlane take(std::map<uint64_t, Bytes>& extents, uint64_t slot) {
+    const auto found = extents.extract(slot);
+    return found ? crdt::BitPlane::unpack(found.mapped()) : crdt::BitPlane();
+  }
+  void put(uint64_t slot, const crdt::BitPlane& bits) {
+    if (!bits.is_zero())
+      bytes_ +=
+          crdt::kBytesOfExtentItem + extents_.emplace_hint(extents_.end(), slot, bits.pack())->second.size();
+  }
+  Status check_size() const {
+    return bytes_ <= crdt::kPackedStringBytesMax ? ok() : crdt::too_many_extents();
+  }
+
+  std::map<uint64_t, Bytes> extents_;
+  uint64_t length_ = 0;
+  size_t bytes_ = 0;
+  bool has_extents_ = false;
+};
 
 // The sources are read one by one, so any number of large bitmaps needs the memory of two.
-Routine bitop(Conversation& c, const Node&) {
+Routine bitop(Conversation& c, const Node& node) {
   const Bytes name = lower(c.words[1]);
   if (name != "and" && name != "or" && name != "xor" && name != "not") co_return c.reply.error(kSyntax);
   if (name == "not" && c.words.size() != 4)
     co_return c.reply.error("ERR BITOP NOT must be called with a single source key.");
-  void (*apply)(Bytes&, Bytes &&) = combine_bitmaps<std::bit_xor<>>;
-  if (name == "and") apply = combine_bitmaps<std::bit_and<>>;
-  if (name == "or") apply = combine_bitmaps<std::bit_or<>>;
-  Bytes result;
-  for (size_t at = 3; at < c.words.size(); ++at) {
-    Response source = co_await c.ask(request_of(Op::get, c.words[at]));
+  CombinedBitmap result;
+  for (size_t at = 3, kept = 0; at < c.words.size(); ++at) {
+    Request read = request_of(node.has_format_15() ? Op::getrange : Op::get, c.words[at]);
+    if (read.op == Op::getrange) region::arg::InExtents::set(read, true);
+    const Response source = co_await c.ask(std::move(read));
     if (c.failed(source)) co_return;
-    if (source.value.size() > result.size()) c.keep(source.value.size() - result.size(), 0);
-    at == 3 ? result.swap(source.value) : apply(result, std::move(source.value));
-    c.steps += result.size() / sizeof(uint64_t);
+    Status added = result.add(at == 3 ? "or" : name, source);
+    if (added && name == "not") added = result.invert();
+    if (!added) co_return static_cast<void>(c.failed(region::rejected(added.error())));
+    if (result.bytes() > kept) c.keep(result.bytes() - std::exchange(kept, result.bytes()), 0);
+    c.steps += std::max(result.bytes(), region::bytes_of_values(source)) / sizeof(uint64_t);
   }
-  if (name == "not") apply(result, Bytes(result.size(), '\xff'));
-  const int64_t size = std::ssize(result);
-  Request store = request_of(size > 0 ? Op::set : Op::del, c.words[2]);
-  store.value = std::move(result);
+  const auto size = static_cast<int64_t>(result.length());
+  Request store = result.take_write(c.words[2]);
   region::arg::SparesExpired::set(store, std::count(c.words.begin() + 3, c.words.end(), c.words[2]) > 0);
   const Response done = co_await c.ask(std::move(store));
   if (!c.failed(done)) c.reply.integer(size);

@@ -5,6 +5,7 @@
 #include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/resp/cluster/redirects.h"
+#include "region/resp/commands/string_ranges.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/key_walk.h"
 #include "region/resp/dispatch/portions.h"
@@ -291,7 +292,7 @@ const char* string_encoding(BytesView value) {
 constexpr Subcommand kOfObject[] = {{"encoding", 3, "<key>", nullptr}};
 
 // OBJECT ENCODING replies with a Redis name for the in-memory encoding of a value of this type and size.
-Routine object(Conversation& c, const Node&) {
+Routine object(Conversation& c, const Node& node) {
   if (c.words.size() == 2) {
     write_help(c.reply, *find_command(c.words[0]));
     co_return;
@@ -308,7 +309,8 @@ Routine object(Conversation& c, const Node&) {
       c.reply.null();
     co_return;
   }
-  const Response value = co_await c.ask(request_of(Op::get, c.words[2]));
+  StringRange beginning{0, UINT8_MAX};  // All longer strings have the same encoding.
+  const Response value = co_await c.ask(beginning.request(node, c.words[2]));
   if (!c.failed(value)) c.reply.bulk(BytesView(string_encoding(value.value)));
 }
 

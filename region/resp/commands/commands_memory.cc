@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/request/arguments.h"
+#include "region/resp/commands/string_ranges.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
 
@@ -35,7 +36,7 @@ Request first_items(const MeasuredType& type, BytesView key, int64_t count) {
   return request;
 }
 
-Routine memory_usage(Conversation& c, const Node&) {
+Routine memory_usage(Conversation& c, const Node& node) {
   if (c.words.size() == 2) co_return write_help(c.reply, *find_command(c.words[0]));
   int64_t samples = kUsualSamples;
   for (size_t i = 3; i < c.words.size(); i += 2) {
@@ -51,8 +52,9 @@ Routine memory_usage(Conversation& c, const Node&) {
   if (!held.found) co_return c.reply.null();
   const auto* const type = std::ranges::find(kMeasuredTypes, BytesView(held.value), &MeasuredType::name);
   if (type == std::end(kMeasuredTypes)) {
-    const Response string = co_await c.ask(request_of(Op::get, key));
-    if (!c.failed(string)) c.reply.integer(row_bytes + std::ssize(string.value));
+    StringRange nothing;
+    const Response string = co_await c.ask(nothing.request(node, key));
+    if (!c.failed(string)) c.reply.integer(row_bytes + nothing.length_in(string));
     co_return;
   }
   const Response count = co_await c.ask(request_of(type->count, key));

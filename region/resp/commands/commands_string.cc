@@ -6,6 +6,7 @@
 #include "region/request/arguments.h"
 #include "region/request/value_condition.h"
 #include "region/request/write_effects.h"
+#include "region/resp/commands/string_ranges.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/repeated_reads.h"
@@ -127,25 +128,21 @@ void setrange(Call& call) {
   call.ask(std::move(request), render_number);
 }
 
-// As in Redis, both offsets are inclusive, and negative offsets count from the end.
-BytesView range_of(BytesView value, int64_t from, int64_t to) {
-  const auto size = static_cast<int64_t>(value.size());
-  if (from < 0 && to < 0 && from > to) return {};
-  if (from < 0) from = std::max<int64_t>(0, from + size);
-  if (to < 0) to = std::max<int64_t>(0, to + size);
-  to = std::min(to, size - 1);
-  if (from > to || size == 0) return {};
-  return value.substr(static_cast<size_t>(from), static_cast<size_t>(to - from + 1));
+void string_length(Call& call) {
+  StringRange nothing;
+  Request request = nothing.request(call.node, call.words[1]);
+  call.ask(std::move(request), nothing.is_whole ? render_length : render_number);
 }
 
-Routine getrange(Conversation& c, const Node&) {
+Routine getrange(Conversation& c, const Node& node) {
   const auto from = parse_number(c.words[2]), to = parse_number(c.words[3]);
   if (!from || !to) {
     c.reply.error(kNotANumber);
     co_return;
   }
-  const Response value = co_await c.ask(request_of(Op::get, c.words[1]));
-  if (!c.failed(value)) c.reply.bulk(range_of(value.value, *from, *to));
+  StringRange range{*from, *to};
+  const Response value = co_await c.ask(range.request(node, c.words[1]));
+  if (!c.failed(value)) c.reply.bulk(range.bytes_in(value));
 }
 
 Routine mget(Conversation& c, const Node&) {
@@ -334,8 +331,7 @@ constexpr Command kStringCommands[] = {
     {"setnx", 3, kFastWrite, one_key(kCreates), "string", "Sets a value if the key does not exist.", setnx},
     {"setrange", 4, kWrite, one_key(kUpdates), "string", "Writes into a value, and returns its length.",
      setrange},
-    {"strlen", 2, kRead, one_key(kInspects), "string", "Returns the length of a value.",
-     plain<Op::get, render_length>},
+    {"strlen", 2, kRead, one_key(kInspects), "string", "Returns the length of a value.", string_length},
     {"substr", 4, kReadOnly | kOneStep, one_key(kReads), "string", "Returns a part of a value.", nullptr,
      getrange},
 };

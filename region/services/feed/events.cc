@@ -10,7 +10,7 @@ namespace {
 
 // These tables follow the order of Change::Kind and Piece::Kind.
 constexpr std::array kEventNames{"delete", "put", "update", "changed"};
-constexpr std::array kEventTypes{"none", "string", "set", "hash", "zset", "list", "stream"};
+constexpr std::array kEventTypes{"none", "string", "set", "hash", "zset", "list", "stream", "pieces"};
 
 std::string item_id_text(const crdt::RowId& id) { return hex_digits_of(id); }
 

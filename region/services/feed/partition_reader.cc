@@ -107,7 +107,7 @@ Status PartitionReader::resume(BytesView position) {
     const size_t elements = in.array();
     if (in.uint() != kPositionVersion || !crdt::decode_typed(in, elements, saved) || !in.done() ||
         saved.at.stage > Stage::interrupted || saved.at.open_kind < crdt::Piece::Kind::string ||
-        saved.at.open_kind > crdt::Piece::Kind::stream)
+        saved.at.open_kind > crdt::Piece::Kind::extents)
       return {Errc::invalid, "found a damaged cursor, expected the cursor of the previous page"};
   }
   // The coordinator checks the scope of a feed's cursor, but not that of a dump's cursor.

@@ -9,6 +9,7 @@
 #include "crdt/base/json_string.h"
 #include "crdt/base/printable.h"
 #include "crdt/base/score.h"
+#include "crdt/deltas/extent_items.h"
 #include "crdt/rows/row_key.h"
 #include "crdt/types/streams/stream_items.h"
 
@@ -115,6 +116,21 @@ void put_record(JsonObject& object, const streams::Pending& pending) {
   object.number("deliveries", pending.deliveries);
 }
 
+// An extent is written without the zeros at its ends.
+void put_extent_record(JsonObject& object, const crdt::PieceItem& item) {
+  if (crdt::is_length_item(item)) {
+    object.number("length", crdt::length_in(item));
+    if (const uint64_t stamp = item.values.front().stamp; stamp != 0)
+      object.text("stamp", std::to_string(stamp));
+    return;
+  }
+  const crdt::BitPlane plane = crdt::plane_in(item);
+  const BytesView bytes = plane.bytes().substr(0, plane.bytes().find_last_not_of('\0') + 1);
+  const size_t first = std::min(bytes.size(), bytes.find_first_not_of('\0'));
+  object.number("offset", crdt::offset_of_slot(crdt::slot_of_item(item)) + first)
+      .bytes("value", bytes.substr(first));
+}
+
 // A record of the conflict journal names its entry in hexadecimal digits.
 void put_stream_record(JsonObject& object, const crdt::PieceItem& item) {
   const crdt::PieceValue& value = item.values.front();
@@ -171,6 +187,7 @@ JsonObject& JsonObject::bytes(std::string_view name, BytesView value) {
 
 void put_json_item(JsonObject& object, const crdt::PieceItem& item, Piece::Kind kind, bool for_backup) {
   if (kind == Piece::Kind::string) return put_values(object, item, kind, for_backup);
+  if (kind == Piece::Kind::extents) return put_extent_record(object, item);
   if (kind == Piece::Kind::stream) return put_stream_record(object, item);
   if (kind != Piece::Kind::list)
     object.bytes(kind == Piece::Kind::map ? "field" : "member", item.name);

@@ -80,6 +80,10 @@ std::string story_of_open(const Revision& cluster, const ConflictEntry& entry) {
 }
 
 std::string story_of_lost(const Revision& cluster, const ConflictEntry& entry) {
+  if (entry.item_of == crdt::Type::extents)
+    return "These are pieces of a string, as OFFSET:SIZE:BYTES and a final length. Another write has "
+           "replaced\n"
+           "these pieces, or has ended the string. A restore writes the pieces into the present string.\n";
   std::set<std::string> by;
   for (const Dot& dot : entry.by) by.insert(cluster.region_name_of(dot.actor.node));
   const std::string loser = cluster.region_name_of(entry.dot.actor.node), winners = names_text(by);
@@ -118,7 +122,7 @@ std::string place_text(const ConflictEntry& entry) {
                            : entry.item_of >= crdt::Type::list ? ", item at position "
                                                                : ", field ";
   return shell_word(entry.key.bytes()) + (database > 0 ? " of database " + std::to_string(database) : "") +
-         (entry.in_field ? item + shell_word(entry.field) : "");
+         (entry.in_field && entry.item_of != crdt::Type::extents ? item + shell_word(entry.field) : "");
 }
 
 std::string story_of(const Revision& cluster, const ConflictEntry& entry) {

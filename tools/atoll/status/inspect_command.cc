@@ -217,6 +217,8 @@ void print_groups(const std::vector<Group>& groups) {
     if (const Json& answer = groups[i].replicas.front()->answer; answer.contains("hyperloglog_count"))
       std::cout << "  a HyperLogLog of about " << text_of(answer, "hyperloglog_count") << " elements\n";
     print_siblings("value", content.value("siblings", Json()));
+    if (const Json pieces = content.value("pieces", Json()); pieces.is_object())
+      std::cout << "  stored pieces: " << text_of(pieces, "count") << "\n";
     print_totals(content.value("totals", Json()));
     print_elements(content);
     print_fields(content);

@@ -107,6 +107,7 @@ struct ReadBack::Check {
     if ((has_wrong_counter || lacks_sketch) && first_expiry_ms > expired_by_ms) return true;
     if (duty == Duty::nothing || last_expiry_ms <= expired_by_ms) return false;
     if (duty == Duty::content && first_expiry_ms > expired_by_ms) return !is_equal(expired_by_ms);
+    if (kind == crdt::Piece::Kind::extents) return !exists;  // A restore leaves another string alone.
     return !has_other_type && !is_replaced_list && !has_all_items(expired_by_ms);
   }
 };

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/edited_line.h"
+#include "crdt/encoding/digest.h"
 #include "crdt/types/streams/stream_items.h"
 #include "region/request/refusals.h"
 #include "tools/atoll/base/prompt.h"
@@ -58,15 +59,12 @@ Status check_ordered_types(const Cluster& cluster, const Key& key) {
 }
 
 // A node that does not know the operation says that it is invalid.
-Status check_newer_types(const Cluster& cluster, const Key& key) {
-  const region::Response response =
-      cluster.client().call({.op = region::Op::add_piece,
-                             .key = key,
-                             .deadline_ms = std::min(cluster.retry_limit_ms(), kTypeProbeMsMax)});
+Status check_newer_types(const Cluster& cluster, const Key& key, region::Op probe, const char* what) {
+  const region::Response response = cluster.client().call(
+      {.op = probe, .key = key, .deadline_ms = std::min(cluster.retry_limit_ms(), kTypeProbeMsMax)});
   if (response.outcome == region::Outcome::done || is_forbidden(response)) return ok();
-  return {response.code,
-          "cannot write " + key_text(key) +
-              ", which needs nodes that support streams and TTLs of fields: " + response.message};
+  return {response.code, "cannot write " + key_text(key) + ", which needs nodes that support " + what + ": " +
+                             response.message};
 }
 
 // Long members come with the same format as long keys, so the probe's key is padded if it is short.
@@ -144,6 +142,12 @@ bool Survey::add(const Line& line) {
       if (is_saved_group(item)) context_items_[piece.key].push_back(item);
   if ((!is_first || line.more) && list_version_in(piece))
     context_items_[piece.key] = {item_of_version(piece)};
+  if (piece.kind == crdt::Piece::Kind::extents) {
+    if (!extents_key) extents_key = piece.key;
+    Bytes& hash = context_items_.try_emplace(piece.key, 1).first->second.front().name;
+    for (const crdt::PieceItem& item : piece.items)
+      hash = crdt::to_hex(crdt::hash_of(hash + item.name, item.values.front().value));
+  }
   if (!is_first) return false;
   if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();
@@ -154,6 +158,9 @@ bool Survey::add(const Line& line) {
 }
 
 std::vector<crdt::PieceItem> Survey::context_items_for(const crdt::Piece& piece) const {
+  if (const auto hash = context_items_.find(piece.key);
+      piece.kind == crdt::Piece::Kind::extents && hash != context_items_.end())
+    return hash->second;
   if (piece.kind == crdt::Piece::Kind::list) {
     const auto known = context_items_.find(piece.key);
     return known != context_items_.end() ? known->second : std::vector{item_of_version(piece)};
@@ -181,7 +188,15 @@ Status check_write_rights(const Cluster& cluster, const Survey& survey, const So
   const auto may = may_write_prefix(cluster, survey.common_prefix);
   if (!may) return may.error();
   if (survey.newer_key)
-    if (Status stored = check_newer_types(cluster, *survey.newer_key); !stored) return stored;
+    if (Status stored = check_newer_types(cluster, *survey.newer_key, region::Op::add_piece,
+                                          "streams and TTLs of fields");
+        !stored)
+      return stored;
+  if (survey.extents_key)
+    if (Status stored =
+            check_newer_types(cluster, *survey.extents_key, region::Op::store_extents, "strings in pieces");
+        !stored)
+      return stored;
   if (survey.ordered_key)
     if (Status stored = check_ordered_types(cluster, *survey.ordered_key); !stored) return stored;
   if (*may) return ok();

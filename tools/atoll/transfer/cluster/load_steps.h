@@ -37,13 +37,15 @@ class Survey {
   std::optional<Key> ordered_key;    // The first sorted set or list.
   std::optional<Key> long_name_key;  // The first key that is long, or has a long member or field name.
   std::optional<Key> newer_key;      // The first stream, or hash with TTLs of fields.
+  std::optional<Key> extents_key;    // The first string in extents.
   Bytes common_prefix;
   Witnesses witnesses;
 
  private:
   const uint64_t now_ms_ = wall_now_ms();
   KeyCounter counter_;
-  // Only keys of several lines have an entry, so small streams and lists take no memory.
+  // Only keys of several lines and strings in extents have an entry, so small streams and lists take no
+  // memory.
   std::map<Key, std::vector<crdt::PieceItem>> context_items_;
 };
 

@@ -8,6 +8,7 @@
 
 #include "crdt/base/edited_line.h"
 #include "crdt/base/score.h"
+#include "crdt/deltas/extent_items.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/types/streams/stream_items.h"
 #include "region/request/request_own_keys.h"
@@ -169,6 +170,7 @@ class KeyLines {
     if (continues_ && piece.key != key_) return "found another key, expected " + continuation();
     if (!continues_) has_content_ = false;
     if (!continues_) lanes_.clear();
+    if (!continues_) next_slot_ = 0;
     key_ = piece.key;
     continues_ = line.more;
     if (!line.is_shown()) return std::nullopt;
@@ -183,7 +185,7 @@ class KeyLines {
     }
     piece.until_ms = until_ms_;
     if (kind_ == crdt::Piece::Kind::stream) add_missing_tops(line);
-    return tidy_items(piece);
+    return kind_ == crdt::Piece::Kind::extents ? mistake_in_extents(piece) : tidy_items(piece);
   }
   bool continues() const { return continues_; }
   std::string continuation() const {
@@ -195,6 +197,20 @@ class KeyLines {
     crdt::streams::Top top;
     bool has_own_top = false;
   };
+
+  std::optional<std::string> mistake_in_extents(const crdt::Piece& piece) {
+    for (const crdt::PieceItem& item : piece.items) {
+      const uint64_t slot = crdt::slot_of_item(item);
+      if (slot < next_slot_ || (next_slot_ == 0 && !crdt::is_length_item(item)))
+        return R"(found "pieces" out of order, expected the length, and then at most one piece for each 1024 bytes)";
+      next_slot_ = slot + 1;
+      if (crdt::is_length_item(item))
+        length_ = crdt::length_in(item);
+      else if (crdt::end_of_item(item) > length_)
+        return "found a piece behind the length " + std::to_string(length_) + ", expected a larger length";
+    }
+    return std::nullopt;
+  }
 
   // A file may list only the entries of a stream. Each lane then gets its top in the key's last line.
   void add_missing_tops(Line& line) {
@@ -219,6 +235,7 @@ class KeyLines {
   bool continues_ = false, has_content_ = false;
   crdt::Piece::Kind kind_{};
   uint64_t until_ms_ = 0;
+  uint64_t length_ = 0, next_slot_ = 0;  // These describe a string in extents.
 };
 
 Status visit_in_pieces(Line&& line, const LineVisitor& visit) {

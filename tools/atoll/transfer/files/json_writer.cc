@@ -22,6 +22,7 @@ const char* content_name(Piece::Kind kind) {
   if (kind == Piece::Kind::set) return "members";
   if (kind == Piece::Kind::map) return "fields";
   if (kind == Piece::Kind::stream) return "stream";
+  if (kind == Piece::Kind::extents) return "pieces";
   return kind == Piece::Kind::zset ? "scores" : "items";
 }
 

@@ -27,6 +27,7 @@ enum class Name : uint8_t {
   scores,
   items,
   stream,
+  pieces,
   database,
   expires_ms,
   field,
@@ -46,9 +47,9 @@ enum class Name : uint8_t {
   base64,
 };
 constexpr auto kNames = std::to_array<std::string_view>(
-    {"key",        "value", "members", "fields",  "scores",   "items",   "stream",   "database",
-     "expires_ms", "field", "member",  "score",   "position", "stamp",   "siblings", "context",
-     "more",       "state", "hash",    "deleted", "patch",    "read_ms", "removed",  "base64"});
+    {"key",        "value", "members", "fields", "scores",   "items",   "stream",   "pieces",  "database",
+     "expires_ms", "field", "member",  "score",  "position", "stamp",   "siblings", "context", "more",
+     "state",      "hash",  "deleted", "patch",  "read_ms",  "removed", "base64"});
 
 template <typename... Names>
 constexpr uint32_t bits(Names... names) {
@@ -56,8 +57,8 @@ constexpr uint32_t bits(Names... names) {
 }
 
 constexpr uint32_t kOfString = bits(Name::value, Name::stamp, Name::siblings, Name::context);
-constexpr uint32_t kOfContent =
-    bits(Name::value, Name::members, Name::fields, Name::scores, Name::items, Name::stream, Name::deleted);
+constexpr uint32_t kOfContent = bits(Name::value, Name::members, Name::fields, Name::scores, Name::items,
+                                     Name::stream, Name::pieces, Name::deleted);
 constexpr uint32_t kOfHead = bits(Name::hash, Name::key, Name::database, Name::deleted, Name::patch);
 constexpr uint32_t kOfPatch = bits(Name::patch, Name::read_ms, Name::removed);
 
@@ -142,7 +143,7 @@ class LineBuilder {
   bool binary(nlohmann::json::binary_t&) { return unexpected("binary data"); }
 
   bool start_object(size_t) {
-    if (is_in(Name::stream)) return open_node(JsonNode::Type::object);
+    if (is_in_records()) return open_node(JsonNode::Type::object);
     if (depth_ == 0) return enter(Within::line);
     if (top().within == Within::entries) {
       line_.piece.items.emplace_back();
@@ -157,8 +158,8 @@ class LineBuilder {
   }
 
   bool start_array(size_t) {
-    if (is_in(Name::stream)) return open_node(JsonNode::Type::array);
-    if (is_at(Name::stream)) return enter(Within::stream);
+    if (is_in_records()) return open_node(JsonNode::Type::array);
+    if (is_at(Name::stream) || is_at(Name::pieces)) return enter(Within::stream);
     if (is_at(Name::members)) return enter(Within::members);
     if (is_at(Name::fields) || is_at(Name::scores) || is_at(Name::items))
       return enter_entries(Within::entries);
@@ -242,6 +243,7 @@ class LineBuilder {
   }
   // Whether the parser is within the value of this name of the line.
   bool is_in(Name name) const { return depth_ > 1 && levels_[0].name == name; }
+  bool is_in_records() const { return is_in(Name::stream) || is_in(Name::pieces); }
   Name value_name() const { return is_in(Name::scores) ? Name::score : Name::value; }
   uint32_t names_within(Within within) const {
     if (within == Within::line)
@@ -282,7 +284,7 @@ class LineBuilder {
     constexpr size_t kRecordDepthMax = 4;
     nodes_.push_back({type, std::exchange(node_name_, {}), std::move(text)});
     return nodes_.size() <= kRecordDepthMax ||
-           fail(R"(found deeply nested values in "stream", expected records)");
+           fail("found deeply nested values in " + names_text(bits(levels_[0].name)) + ", expected records");
   }
   bool close_node() {
     JsonNode node = std::move(nodes_.back());
@@ -291,9 +293,9 @@ class LineBuilder {
       nodes_.back().children.push_back(std::move(node));
       return true;
     }
-    auto record = parse_stream_record(std::move(node));
+    auto record = (is_in(Name::stream) ? parse_stream_record : parse_extent_record)(std::move(node));
     if (record) line_.piece.items.push_back(std::move(*record));
-    return record || fail(R"(in "stream": )" + record.error().message);
+    return record || fail("in " + names_text(bits(levels_[0].name)) + ": " + record.error().message);
   }
   bool take_node(const Scalar& scalar) {
     const auto other = scalar.type == Scalar::Type::null ? JsonNode::Type::null : JsonNode::Type::flag;
@@ -303,7 +305,7 @@ class LineBuilder {
 
   bool take(Scalar::Type type, std::string text) { return take({type, text}); }
   bool take(const Scalar& scalar) {
-    if (is_in(Name::stream)) return take_node(scalar);
+    if (is_in_records()) return take_node(scalar);
     if (wants_bytes()) return scalar.is_bytes() ? take_bytes(scalar.text) : unexpected(scalar.shown());
     if (wants_score()) return take_score(scalar) || unexpected(scalar.shown());
     if (depth_ > 0 && top().within == Within::base64) return take_base64(scalar, decoded_);
@@ -393,8 +395,8 @@ class LineBuilder {
     // The collections have the same order in Name and in Piece::Kind.
     const auto name = static_cast<Name>(std::ranges::find(kNames, content) - kNames.begin());
     static_assert(static_cast<Piece::Kind>(Name::members) == Piece::Kind::set &&
-                  static_cast<Piece::Kind>(Name::stream) == Piece::Kind::stream);
-    if (name < Name::members || name > Name::stream) return false;
+                  static_cast<Piece::Kind>(Name::pieces) == Piece::Kind::extents);
+    if (name < Name::members || name > Name::pieces) return false;
     line_.patch = Patch();
     line_.piece.kind = static_cast<Piece::Kind>(name);
     return true;
@@ -416,12 +418,13 @@ class LineBuilder {
     if (content == 0 || (content & (content - 1)) != 0)
       return fail(
           "found " + (content == 0 ? "no content" : names_text(content)) +
-          R"(, expected exactly one of "value", "members", "fields", "scores", "items" and "stream")");
+          R"(, expected exactly one of "value", "members", "fields", "scores", "items", "stream" and "pieces")");
     if (content != bits(Name::value) && (level.given & kOfString) != 0)
       return fail("found " + names_text(level.given & kOfString) + R"( without "value", expected both)");
     if (content == bits(Name::value)) piece.items.push_back(std::move(string_));
     if (content == bits(Name::members)) piece.kind = Piece::Kind::set;
     if (content == bits(Name::stream)) piece.kind = Piece::Kind::stream;
+    if (content == bits(Name::pieces)) piece.kind = Piece::Kind::extents;
     if (content == bits(form_->content)) piece.kind = form_->kind;
     if (piece.items.empty() && !line_.deleted && !line_.patch)
       return fail("found empty " + names_text(content) +

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "crdt/base/base64.h"
+#include "crdt/deltas/extent_items.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/types/streams/stream_items.h"
 
@@ -31,6 +32,16 @@ class RecordReader {
     if (has("last_id"))
       return streams::Top{lane(), id("last_id"), id_or("max_deleted_id", {}), number("entries_added")};
     return streams::Entry{lane(), position("id"), fields()};
+  }
+
+  crdt::PieceItem extent() {
+    if (has("length")) return crdt::length_item(number("length", crdt::kBitmapBytesMax));
+    if (!has("offset")) fail(R"(found a record without "length" or "offset", expected one of them)");
+    const uint64_t offset = number("offset", crdt::kBitmapBytesMax);
+    const Bytes padded = Bytes(offset % crdt::kExtentBytes, '\0') + bytes("value");
+    if (padded.size() > crdt::kExtentBytes)
+      unexpected("value", "bytes that end by the next multiple of 1024");
+    return crdt::item_in_slot(crdt::slot_at(offset), crdt::BitPlane::of(padded).pack());
   }
 
   // An absent number is 0.
@@ -135,6 +146,19 @@ class RecordReader {
 };
 
 }  // namespace
+
+Result<crdt::PieceItem> parse_extent_record(JsonNode&& record) {
+  if (record.type != JsonNode::Type::object)
+    return {Errc::invalid,
+            R"(found a record that is no object, expected one such as {"offset":0,"value":"a"})"};
+  std::string mistake;
+  RecordReader reader(std::move(record), mistake);
+  crdt::PieceItem item = reader.extent();
+  item.values.front().stamp = reader.number("stamp");
+  reader.finish();
+  if (!mistake.empty()) return {Errc::invalid, std::move(mistake)};
+  return item;
+}
 
 Result<crdt::PieceItem> parse_stream_record(JsonNode&& record) {
   std::string mistake;

@@ -22,5 +22,7 @@ struct JsonNode {
 
 // Errc::invalid.
 Result<crdt::PieceItem> parse_stream_record(JsonNode&& record);
+// The length and the extents of a large string are records, too.
+Result<crdt::PieceItem> parse_extent_record(JsonNode&& record);
 
 }  // namespace atolldb::tools::backup

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/deltas/extent_items.h"
 #include "crdt/deltas/piece.h"
 #include "crdt/encoding/digest.h"
 #include "tools/atoll/base/clock.h"
@@ -27,7 +28,12 @@ struct Fingerprint {
   std::vector<std::pair<uint64_t, uint64_t>> expiring;
 
   void add(const crdt::Piece& piece) {
+    const bool is_large_string = piece.kind == crdt::Piece::Kind::string && !piece.items.empty() &&
+                                 piece.items.front().values.front().value.size() > crdt::kWholeStringBytesMax;
+    // The other copy may be in extents.
+    if (is_large_string) add(crdt::piece_in_extents(piece.items.front().values.front().value));
     until_ms = piece.until_ms;
+    if (is_large_string) return;
     Bytes head;
     for (const crdt::PieceItem& item : piece.items) {
       const bool is_list = piece.kind == crdt::Piece::Kind::list;

@@ -159,7 +159,7 @@ class RedisTarget final : public Target {
       return content.exists() || checked.error().code != Errc::refused ? checked : ok();
     if (!content.exists()) return queue(key, {"UNLINK", key.bytes()});
     const bool is_indivisible =
-        outline.kind == crdt::Piece::Kind::string || outline.kind == crdt::Piece::Kind::stream;
+        outline.kind == crdt::Piece::Kind::string || outline.kind >= crdt::Piece::Kind::stream;
     // Redis and Valkey share the command for the TTLs of fields, but not the payload.
     if (!is_indivisible && (content.bytes() > kPayloadBytesMax || outline.has_field_ttls()))
       return write_in_portions(content);

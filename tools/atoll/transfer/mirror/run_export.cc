@@ -100,8 +100,10 @@ class RdbExport {
       return fitted;
     tally_.add(key);
     if (!key.exists()) return ok();
-    if (!key.stream_payload().empty()) {
-      writer_.add_payload(key.key(), key.outline().until_ms, key.stream_payload());
+    if (key.outline().kind >= crdt::Piece::Kind::stream) {
+      const Result<Bytes> payload = key.drain_to_payload();
+      if (!payload) return payload.error();
+      writer_.add_payload(key.key(), key.outline().until_ms, *payload);
       return flush_if_full();
     }
     writer_.begin_key(key.key(), key.outline());

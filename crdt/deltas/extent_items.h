@@ -1,0 +1,65 @@
+#pragma once
+// The items of a piece of the kind `extents`. A string's first item has its length in decimal. Each further
+// item is an extent that is not all zeros, as a packed BitPlane. The items are named by their row ids in
+// layer 0.
+
+#include <charconv>
+#include <string>
+
+#include "crdt/base/result.h"
+#include "crdt/deltas/piece.h"
+#include "crdt/rows/extent_ids.h"
+
+namespace atolldb::crdt {
+
+// One request carries a whole string if its items have at most this many bytes, including kBytesOfExtentItem
+// each.
+inline constexpr size_t kPackedStringBytesMax = 30U << 20, kBytesOfExtentItem = 96;
+
+inline Error too_many_extents() {
+  return {Errc::too_large, "a bitmap of BITOP has more than " + std::to_string(kPackedStringBytesMax >> 20) +
+                               " MiB without its stretches of zeros; spread the bits over several keys"};
+}
+
+inline PieceItem item_in_slot(uint64_t slot, Bytes value) {
+  const RowId id = extent_row(0, slot).id;
+  PieceItem item{.name = Bytes(id.data(), id.size())};
+  item.values.push_back({std::move(value)});
+  return item;
+}
+inline PieceItem length_item(uint64_t length) { return item_in_slot(kReachSlot, std::to_string(length)); }
+
+inline uint64_t slot_of_item(const PieceItem& item) {
+  RowId id{};
+  item.name.copy(id.data(), id.size());
+  return slot_in(id);
+}
+inline bool is_length_item(const PieceItem& item) { return slot_of_item(item) == kReachSlot; }
+// Returns a number above kBitmapBytesMax if the item has no valid length.
+inline uint64_t length_in(const PieceItem& item) {
+  const Bytes& text = item.values.front().value;
+  uint64_t length = UINT64_MAX;
+  std::from_chars(text.data(), text.data() + text.size(), length);
+  return length;
+}
+inline BitPlane plane_in(const PieceItem& item) { return BitPlane::unpack(item.values.front().value); }
+
+// Returns the offset behind the extent's last byte that is not zero.
+inline uint64_t end_of_item(const PieceItem& item) {
+  return offset_of_slot(slot_of_item(item)) + (plane_in(item).bytes().find_last_not_of('\0') + 1);
+}
+
+// Appends the items of the bytes that a string has from `offset` on. Requires: an extent begins at `offset`.
+inline void append_extent_items(std::vector<PieceItem>& items, uint64_t offset, BytesView bytes) {
+  for (size_t at = 0; at < bytes.size(); at += kExtentBytes)
+    if (const BitPlane plane = BitPlane::of(bytes.substr(at)); !plane.is_zero())
+      items.push_back(item_in_slot(slot_at(offset + at), plane.pack()));
+}
+
+inline Piece piece_in_extents(BytesView value) {
+  Piece piece{.kind = Piece::Kind::extents, .items = {length_item(value.size())}};
+  append_extent_items(piece.items, 0, value);
+  return piece;
+}
+
+}  // namespace atolldb::crdt

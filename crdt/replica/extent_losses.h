@@ -1,0 +1,78 @@
+#pragma once
+// The bytes of a key's extents that no read shows (rule 84 of docs/internals/replication.md):
+//
+// - An extent loses against a concurrent line.
+// - The *surplus* of a losing APPEND lies behind the string's end.
+// - An *orphan* is a layer without a head, because a concurrent SET or DEL has removed the head.
+// - A losing sibling is too large for one value.
+//
+// Each counts as a lost value at once, and moves to the journal with the update that removes its rows. The
+// value lists runs of bytes as "OFFSET:SIZE:BYTES,", and ends with the length that they need.
+
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "crdt/deltas/conflict.h"
+#include "crdt/replica/extent_string.h"
+#include "crdt/replica/mutation.h"
+
+namespace atolldb::crdt {
+
+class ExtentLoss {
+ public:
+  // `place` is the slot under which the loss is listed.
+  explicit ExtentLoss(uint64_t place = kReachSlot) : place_(place) {}
+  // Returns whether the journal has room for more.
+  bool add(uint64_t slot, const ExtentSlot::Version& version);
+  bool is_empty() const { return record_.loser.counter == 0; }
+  // Requires: the loss is not empty.
+  JournalRecord record() const;
+  // These append parts to the delta. The caller must then call unite_parts().
+  void journal(Delta& delta, uint64_t until_ms) const;
+  void remove(Delta& delta) const;
+
+  std::vector<std::pair<RowName, Dot>> values;  // remove() removes these values.
+
+ private:
+  uint64_t place_, end_ = 0;
+  JournalRecord record_{.row = RowTag::extent, .type = RowTag::string};
+};
+
+std::vector<ExtentLoss> losers_in(const ExtentSlot& slot);
+// If the string exceeds one record, its rest becomes an orphan when this loss is removed.
+ExtentLoss loss_of_whole(const KeyState& key, const ExtentString& string);
+// Removing the result removes the whole surplus, even if its record holds only a part.
+ExtentLoss surplus_of(const ExtentString& string);
+
+// A *place* is the slot of a losing extent, or kReachSlot for all other losses.
+class ExtentLosses {
+ public:
+  // The key must outlive the object.
+  explicit ExtentLosses(const KeyState& key);
+
+  bool has_hidden_layers() const { return !hidden_.empty(); }
+  bool has_any_at(uint64_t place) const;
+  std::vector<ExtentLoss> at(uint64_t place) const;
+  // Appends the records of all losses, as far as the journal has room for them.
+  void journal_all(Delta& delta) const;
+
+ private:
+  const KeyState& key_;
+  std::vector<ExtentString> strings_;  // These are the families and the orphans.
+  std::vector<size_t> hidden_;         // These strings are lost as a whole.
+};
+
+// Sorts the delta's parts, and combines the parts of one row. Requires: only one of those adds a value,
+// unless they are equal.
+void unite_parts(Delta& delta);
+// Makes the write remove and count those of the conflicts that have not moved to the journal yet.
+void drop_extent_losses(const KeyState& key, const std::vector<Conflict>& conflicts, const Dot& dot,
+                        Mutation& write);
+// Makes a delta without a clear remove the layer of each head that the delta removes from `string`.
+void remove_layers_of_heads(const KeyState& key, const Row& string, Delta& delta);
+// Journals the writes that a concurrent EXPIRE has ended together with this head. With `parts_max`, it also
+// removes the head's layer, and stops when the delta has that many parts.
+void take_expired_layer(const KeyState& key, const Live& head, std::optional<size_t> parts_max, Delta& delta);
+
+}  // namespace atolldb::crdt
