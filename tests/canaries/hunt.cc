@@ -14,6 +14,7 @@
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/expiry_runs.h"
+#include "tests/sim/extent_history.h"
 #include "tests/sim/failover_runs.h"
 #include "tests/sim/fold_runs.h"
 #include "tests/sim/group_runs.h"
@@ -253,6 +254,10 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   if (where == "model") {
     const auto wrong = crdt::random_history(seed);
     return wrong ? Catch{"model", wrong->substr(0, wrong->find('\n'))} : Catch{};
+  }
+  if (where == "extent model") {
+    const auto wrong = sim::run_extent_history(seed);
+    return wrong ? Catch{"model", *wrong} : Catch{};
   }
   if (where == "merge model") {
     const std::string wrong = crdt::run_merge_history(seed);

@@ -77,7 +77,7 @@ class OneRegion(SharedClusterTest):
 
     def test_limits_are_refused_without_an_effect(self):
         self.client.call("SET", "long", "x" * 20_000)
-        for words in (["BITFIELD", "b", "SET", "u8", 0, 1, "SET", "u2", (1 << 27) - 1, 1], ["LCS", "long", "long"]):
+        for words in (["SETRANGE", "b", (1 << 29) - 1, "xy"], ["LCS", "long", "long"]):
             self.assertRegex(self.client.call(*words).args[0], "^TOOLARGE")
         self.assertEqual(self.client.call("EXISTS", "b"), 0)
 
@@ -111,7 +111,7 @@ class WithReplicas(OneRegion):
 
 
 class SeveralNodes(BackupTest):
-    def test_concurrent_sketches_unite_and_concurrent_bitmaps_conflict(self):
+    def test_concurrent_sketches_and_bitmaps_unite(self):
         cluster = self.enterContext(Cluster(regions="eu,us", nodes=1))
         eu, us = connect(self, cluster, "eu-1"), connect(self, cluster, "us-1")
         reference = self.enterContext(Client(self.enterContext(Reference()).port))
@@ -135,12 +135,13 @@ class SeveralNodes(BackupTest):
 
         def assert_conflicts():
             listed = cluster.atoll("conflicts", "--json").split("\n")
-            self.assertEqual({json.loads(line)["key"] for line in listed}, {"bits", "mixed"})
+            self.assertEqual({json.loads(line)["key"] for line in listed}, {"mixed"})
 
         for client in (eu, us):
             assert_unions(client, "h", "h:dated")
             self.assertEqual(run(client, [["EXPIRETIME", "h:dated"], ["EXPIRETIME", "extended"]]), [LATER, LATER + 9])
             self.assertEqual(client.call("GEORADIUS", "g", 0, 0, 500, "km", "ASC"), [b"0", b"1"])
+            self.assertEqual(client.call("BITCOUNT", "bits"), 2)
         assert_conflicts()
         for words in (["RENAME", "renamed", "r"], ["COPY", "h", "c"], ["PFMERGE", "m", "h"], ["PFMERGE", "added"],
                       ["SETBIT", "bits", 0, 1], ["SETBIT", "bits", 1, 1], ["PFADD", "mixed", "b"]):

@@ -53,19 +53,20 @@ class GroupScripts(SharedClusterTest):
 
     def test_short_commands_cannot_buffer_unbounded_values(self):
         client = self.connect(4)
+        client.call("SET", "large", bytes(8 << 20))
 
         def is_refused():
             client.call("MULTI")
             for key in range(40):
-                client.call("SETRANGE", key, 8 << 20, "x")
+                client.call("COPY", "large", key)
             reply = str(client.call("EXEC"))
             self.assertRegex(reply, "TIMEOUT|TOOLARGE the transaction writes more than")
             return "TOOLARGE" in reply
 
         wait_until("the transaction reaches the limit", is_refused)
-        script = "for i = 1, 40 do redis.call('SETRANGE', i, 2^23, 'x') end"
+        script = "for i = 1, 40 do redis.call('COPY', 'large', i) end"
         self.assertRegex(str(client.call("EVAL", script, 0)), "^TOOLARGE the script has used up")
-        self.assertEqual(client.call("DBSIZE"), 0)
+        self.assertEqual(client.call("DBSIZE"), 1)
 
 
 if __name__ == "__main__":

@@ -58,7 +58,7 @@ class Files(OneNode):
         server = self.redis("--databases", 17)
         server.run(("SET", "plain", "v"), ("PFADD", "visitors", "a"))
         expected = content(server.port)
-        server.run(("SET", "k" * 65537, "v"), ("SETRANGE", "huge", 16 << 20, "v"),
+        server.run(("SET", "k" * 65537, "v"), ("HSET", "huge", "f", "v" * ((16 << 20) + 1)),
                    ("SET", "atoll:topology:9", "v"), ("SADD", "long member", "m" * ((16 << 20) + 1)),
                    UNSUPPORTED, ("RPUSH", "late", *range(1500), "i" * ((16 << 20) + 1)),
                    ("FUNCTION", "LOAD", "#!lua name=tools\nredis.register_function('f', function() return 1 end)"),

@@ -5,7 +5,7 @@ from any_command_test import post
 from cluster import SharedClusterTest, insist, main
 from resp_client import Client
 
-TOO_FAR = 20_000_000  # A string cannot reach this offset.
+TOO_FAR = 600_000_000  # A string cannot reach this offset.
 MOVE = f"redis.pcall('SETRANGE', KEYS[2], {TOO_FAR}, redis.call('GET', KEYS[1])) return redis.call('DEL', KEYS[1])"
 
 

@@ -266,7 +266,6 @@ TEST_CASE("siblings: nine regions, a value above a region's share of a key is re
   CHECK(call(world, here, Op::hset, "m", {"f", Bytes(share + 1, 'a')}).code == Errc::too_large);
   CHECK_FALSE(world.get(here, "k").found);
   REQUIRE(world.set(here, "k", Bytes(share, 'a')).outcome == Outcome::done);
-  CHECK(call(world, here, Op::append, "k", {}, "a").code == Errc::too_large);
   CHECK(call(world, here, Op::set_context, "k", {crdt::encode_context({}, "k")}, "beside").code ==
         Errc::too_large);
   CHECK(std::ranges::any_of(world.lines(), [](const std::string& line) {

@@ -59,7 +59,7 @@ const std::vector<Row>& rows() {
       {draft_keys, 2, "MSET a 1 b 2 c 3", true, false},
       {draft_bytes, 3, "COPY hash copy", true, false},
       {draft_rows, 2, "SUNIONSTORE copy set; COPY set copy", false, false},
-      {update_bytes, 5'000, "SETRANGE copy 9999 x"}};
+      {update_bytes, 4'000, "SETRANGE copy 4090 x"}};
   return all;
 }
 
@@ -184,14 +184,14 @@ TEST_CASE("limits: a refused transaction is part of a pipeline, only that transa
           "[region]") {
   FilledWorld world(1);
   for (const Words& words : commands_in("MULTI; INCR n; EXEC; MULTI; INCR n; EXEC; MULTI; INCR n; SETRANGE "
-                                        "text 20000000 x; EXEC; SETRANGE text 20000000 x; INCR n"))
+                                        "text 600000000 x; EXEC; SETRANGE text 600000000 x; INCR n"))
     world.client.send(words);
   CHECK_THAT(world.reply(world.client), Catch::Contains(kDiscarded) && Catch::EndsWith(":3\r\n"));
 }
 
 TEST_CASE("limits: one of many concurrent scripts is refused, the later ones do not run", "[region]") {
   FilledWorld world(0);
-  Bytes scripts = "EVAL redis.call('SETRANGE','copy',2e7,1) 1 copy; EVAL redis.call('DEL','text') 1 text";
+  Bytes scripts = "EVAL redis.call('SETRANGE','copy',6e8,1) 1 copy; EVAL redis.call('DEL','text') 1 text";
   for (int key = 0; key < 70; ++key) scripts += "; EVAL return 1 " + std::to_string(key);
   CHECK_THAT(world.run(scripts), Catch::StartsWith(kDiscarded));
   CHECK(world.content() == world.filled);

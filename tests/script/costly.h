@@ -19,7 +19,7 @@ inline constexpr const char* kEndlessScripts[] = {
     "for i = 1, 1e9 do redis.call('hset', KEYS[1], i, i) end",
     "for i = 1, 1e9 do redis.call('sadd', KEYS[1], i) redis.call('smembers', KEYS[1]) end",
     "while true do redis.call('set', KEYS[1], ('x'):rep(1e4)) end",
-    "redis.call('setrange', KEYS[1], 16e6, 'x')",
+    "redis.call('setrange', KEYS[1], 16e6, 'x') while true do redis.call('get', KEYS[1]) end",
     "redis.call('sadd', KEYS[1], 'x') return redis.call('srandmember', KEYS[1], -1e6)",
     "redis.call('sadd', KEYS[1], ('x'):rep(9e3)) return #redis.call('srandmember', KEYS[1], -900)",
     "local s, c = ('x'):rep(4e3), redis.call c('sadd', 'k', s .. s) c('sscan', 'k', 0, 'match', '*' .. s)",

@@ -60,6 +60,8 @@ sim_lib = static_library('sim',
   'feed_load.cc',
   'feed_story.cc',
   'frame_probe.cc',
+  'extent_history.cc',
+  'extent_story.cc',
   'gone_load.cc',
   'group_load.cc',
   'group_runs.cc',
@@ -127,7 +129,7 @@ scale_dep = declare_dependency(link_with: scale_lib, dependencies: [sim_dep])
 atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
-sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'folding_test.cc', 'groups_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'replicas_test.cc', 'scenario_test.cc',
+sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'extents_test.cc', 'facts_test.cc', 'failovers_test.cc', 'folding_test.cc', 'groups_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'replicas_test.cc', 'scenario_test.cc',
   'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
@@ -142,6 +144,8 @@ test('simulator: failovers, more seeds', sim_test, args: '[failover-seeds]', sui
 test('simulator: healing', sim_test, args: only_file + '[#healing_test]~[healing-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: healing, more seeds', sim_test, args: '[healing-seeds]', suite: ['long'], timeout: 900)
 test('simulator: groups', sim_test, args: only_file + '[#groups_test]', suite: ['sim'], timeout: 120)
+test('simulator: extents', sim_test, args: only_file + '[#extents_test]~[extent-seeds]', suite: ['sim'], timeout: 120)
+test('simulator: extents, more seeds', sim_test, args: '[extent-seeds]', suite: ['long'], timeout: 900)
 test('simulator: lists', sim_test, args: only_file + '[#lists_test]', suite: ['sim'], timeout: 120)
 test('simulator: backups', sim_test, args: only_file + '[#backup_test]~[many-backups]', suite: ['sim'], timeout: 120)
 test('simulator: backups, more seeds', sim_test, args: '[many-backups]', suite: ['long'], timeout: 900)

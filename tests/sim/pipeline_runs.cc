@@ -113,7 +113,7 @@ void entry_fails_with_job(uint64_t seed) {
 void refusal_discards_transaction(uint64_t seed) {
   PipelineStage s(seed, true);
   const Bytes copy = seed % 3 == 0 ? "{key}copy" : "copy", ttl = seed % 3 == 2 ? "EXPIRE copy 99\n" : "";
-  s.send_lines("MULTI\nSETRANGE " + copy + " 20000000 old\nDEL key\n" + ttl + "EXEC\n");
+  s.send_lines("MULTI\nSETRANGE " + copy + " 600000000 old\nDEL key\n" + ttl + "EXEC\n");
   const Bytes replies = s.serve(Duration::seconds(5));
   expect(replies.find("-EXECABORT nothing was done: TOOLARGE") != Bytes::npos && s.held(s.x, "key") == "old",
          "a transaction goes on after a refusal: " + replies);

@@ -533,6 +533,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   draw_faults(scenario, plan, faults);
   plan.clock_jumps = draw_clock_jumps(scenario, plan);
   plan.world.waits_for_clocks = scenario.faults.empty() && seed % 7 != 0;
+  plan.has_extents = scenario.extents;
   if (scenario.streams) plan_stream_story(plan);
   if (scenario.feed) plan_feed_story(plan);
   return plan;
@@ -559,8 +560,8 @@ std::string describe(const Plan& plan) {
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
          (w.network.datagrams ? ", datagrams" : "") + (w.network.is_congested ? ", congested" : "") +
          (plan.backup ? ", backup" : "") + (plan.streams ? ", streams" : "") +
-         (w.feed_bytes_max > 0 ? ", feed" : "") + (plan.changes_users ? ", users" : "") +
-         (w.has_joins ? ", joins" : "") +
+         (plan.has_extents ? ", extents" : "") + (w.feed_bytes_max > 0 ? ", feed" : "") +
+         (plan.changes_users ? ", users" : "") + (w.has_joins ? ", joins" : "") +
          (plan.old_clients_percent > 0 ? ", " + number(plan.old_clients_percent) + " % old clients" : "") +
          (plan.clock_jumps ? ", jumping clocks" : "") + (w.spares > 0 ? ", spare nodes" : "") +
          (w.spare_regions > 0 ? ", spare regions" : "") +

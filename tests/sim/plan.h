@@ -103,6 +103,7 @@ struct Plan {
   bool scripts_in_transactions = false;  // Each script that may write is the only command of a transaction.
   std::optional<StreamRegions> streams;  // see Scenario::streams
   bool has_light_feed = false;  // The feed has few readers and writers, because other loads run beside it.
+  bool has_extents = false;     // see extent_story.h
   bool changes_users = false;   // see user_story.h
   std::vector<PlannedOperation> operations;  // in the order of time
   std::vector<PlannedFault> faults;          // likewise

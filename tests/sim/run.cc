@@ -10,6 +10,7 @@
 #include "tests/sim/clock_jumps.h"
 #include "tests/sim/clock_operator.h"
 #include "tests/sim/driver.h"
+#include "tests/sim/extent_story.h"
 #include "tests/sim/feed_story.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/join_story.h"
@@ -65,6 +66,7 @@ class Runner {
     forget_disks_later();
     if (plan_.backup) backup_.emplace(world_, plan_);
     const auto judge_streams = plan_.streams ? begin_stream_story(world_, plan_, faults_) : nullptr;
+    const auto judge_extents = plan_.has_extents ? begin_extent_story(world_, plan_) : nullptr;
     const auto judge_feed =
         plan_.world.feed_bytes_max > 0 ? begin_feed_story(world_, plan_, faults_) : nullptr;
     world_.run_until(plan_.ends);
@@ -76,6 +78,7 @@ class Runner {
     if (backup_) add_verdict(backup_->finish());
     if (judge_users) add_verdict(judge_users());
     if (judge_streams) add_verdict(judge_streams());
+    if (judge_extents) add_verdict(judge_extents());
     if (judge_feed)
       for (Verdict& verdict : judge_feed()) add_verdict(std::move(verdict));
     const bool converged =
@@ -177,7 +180,7 @@ class Runner {
       if (expires_soon(o.key)) keys.insert(o.key);
     const bool has_only_expiring =
         std::ranges::all_of(expiring_, [](const Operation& o) { return expires_soon(o.key); }) &&
-        expiring_.size() == result_.history.size() && !plan_.backup && !plan_.streams &&
+        expiring_.size() == result_.history.size() && !plan_.backup && !plan_.streams && !plan_.has_extents &&
         plan_.world.feed_bytes_max == 0;
     const auto look = [&] {
       left_behind_.clear();

@@ -135,10 +135,11 @@ void read_cluster(const Section& section, Scenario& out) {
 
 void read_run(const Section& section, Scenario& out) {
   section.allow({"seconds", "operations_per_second", "clients_per_region", "moving_percent",
-                 "local_reads_percent", "sessions_percent", "weak_percent", "backup", "streams", "feed",
-                 "old_clients_percent"});
+                 "local_reads_percent", "sessions_percent", "weak_percent", "backup", "streams", "extents",
+                 "feed", "old_clients_percent"});
   out.backup = section.flag("backup").value_or(out.backup);
   out.feed = section.flag("feed").value_or(out.feed);
+  out.extents = section.flag("extents").value_or(out.extents);
   out.streams = section.flag("streams").value_or(out.streams);
   span(section, "seconds", 1, 100'000, out.seconds);
   span(section, "operations_per_second", 1, 100'000, out.operations_per_second);

@@ -26,7 +26,7 @@ class Swarm {
     scenario_.fault_every_ms = {300, 4'000};
   }
 
-  Plan draw() {
+  Plan draw(bool may_have_extents) {
     choose_features();
     const bool has_joins = is_story_chosen();
     if (has_joins) choose_joins();
@@ -41,6 +41,8 @@ class Swarm {
     plan.changes_users = is_story_chosen();
     plan.has_light_feed = is_story_chosen();
     if (plan.has_light_feed) plan_feed_story(plan);
+    plan.has_extents = may_have_extents && story_dice_.chance(scenario_.chosen_percent, 100);
+    if (plan.has_extents) keep_first_regions(plan);
     return plan;
   }
 
@@ -134,8 +136,8 @@ class Swarm {
     fault.amount = dice_.next();
   }
 
-  // The clients of backups and streams need regions that serve throughout. Only the last region of the first
-  // topology file, and the spare regions, may therefore leave.
+  // The clients of backups, streams and extents need regions that serve throughout. Only the last region of
+  // the first topology file, and the spare regions, may therefore leave.
   static void keep_first_regions(Plan& plan) {
     const uint32_t last = plan.world.regions - plan.world.spare_regions - 1;
     const auto takes_region_away = [](const PlannedFault& fault) {
@@ -161,10 +163,10 @@ class Swarm {
 
 }  // namespace
 
-Plan draw_swarm(uint64_t seed) { return Swarm(seed).draw(); }
+Plan draw_swarm(uint64_t seed) { return Swarm(seed).draw(true); }
 
 Plan draw_recorded_swarm(uint64_t seed) {
-  Plan plan = draw_swarm(seed);
+  Plan plan = Swarm(seed).draw(false);
   plan.world.reports_races = false;
   return plan;
 }

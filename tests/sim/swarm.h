@@ -13,7 +13,8 @@
 namespace atolldb::sim {
 
 Plan draw_swarm(uint64_t seed);
-// Leaves out race reports, whose messages would change the run of a seed that is known to reach a fault.
+// Leaves out race reports and extents, whose messages would change the run of a seed that is known to reach a
+// fault.
 Plan draw_recorded_swarm(uint64_t seed);
 
 }  // namespace atolldb::sim

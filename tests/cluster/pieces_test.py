@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""Strings in pieces: their commands against Valkey, their costs, their way through files and the change feed, and
+concurrent writes over a real cut between two regions (rule 84)."""
+
+import json
+import os
+import random
+
+from backups import YEAR_2200_MS, BackupTest, pipeline
+from cluster import LONG_RUN, Cluster, insist, long_only, main
+from redis_server import Reference, agrees
+from resp_client import Client
+
+LAST_BIT = (1 << 32) - 1 if LONG_RUN else (17 << 23) - 1
+TEXT = random.Random(1).randbytes(300_000)
+
+
+def draw_command(dice):
+    key, other, byte = dice.choice("ab"), dice.choice("abc"), dice.randrange(12) * 1020 + dice.randrange(8)
+    bit, text = 8 * byte + dice.randrange(8), dice.choice([b"\0", b"\xff", b"a"]) * dice.choice([1, 9, 3000, 5000])
+    return dice.choice([
+        ["SETBIT", key, bit, dice.randrange(2)], ["GETBIT", key, bit], ["APPEND", key, text], ["STRLEN", key],
+        ["SETRANGE", key, byte, text], ["GETRANGE", key, byte, -dice.randrange(1, 9)], ["SET", key, text, "GET"],
+        ["BITFIELD", key, "INCRBY", "i64", bit, -bit, "GET", "u9", bit + 60], ["BITCOUNT", key, bit, -1, "BIT"],
+        ["BITPOS", key, dice.randrange(2), byte], ["BITOP", dice.choice(["AND", "OR", "XOR"]), key, other, "a"],
+        ["BITOP", "NOT", key, other], ["COPY", key, other, "REPLACE"], ["RENAME", other, key], ["GETDEL", key],
+        ["PEXPIREAT", key, YEAR_2200_MS - bit], ["PEXPIRETIME", key], ["PERSIST", key], ["MGET", key, other],
+        ["INCR", key], ["SADD", key, 1], ["TYPE", key], ["EVAL", "redis.call('APPEND', KEYS[1], 'x')", 1, key]])
+
+
+class Pieces(BackupTest):
+    def start(self, regions="eu", nodes=1):
+        cluster = Cluster(regions=regions, nodes=nodes, partitions=4)
+        cluster.placement += ["--feed-hours", "1"]
+        self.cluster = self.enterContext(cluster)
+        clients = [self.enterContext(Client(cluster.port(name + "-1"), timeout=120)) for name in regions.split(",")]
+        for client in clients:
+            self.assertEqual(insist(client, "SETBIT", "probe", LAST_BIT, 0), 0)
+            client.call("DEL", "probe")
+            cluster.atoll("digest", "--wait", "100")
+        return clients
+
+    def tool(self, *words, **options):
+        return self.atoll(self.cluster, *words, **options)[0]
+
+    def path(self, name):
+        return os.path.join(self.cluster.root, name)
+
+    def fill(self, client):
+        pipeline(client, [["SET", "b", TEXT], ["SETBIT", "b", LAST_BIT, 1], ["PEXPIREAT", "b", YEAR_2200_MS]])
+
+    def assert_filled(self, client, key="b"):
+        found = pipeline(client, [["STRLEN", key], ["BITPOS", key, 1, len(TEXT)], ["PEXPIRETIME", key]])
+        self.assertEqual(found, [LAST_BIT // 8 + 1, LAST_BIT, YEAR_2200_MS])
+        self.assertTrue(client.call("GETRANGE", key, 0, len(TEXT) - 1) == TEXT)
+
+    @long_only
+    def test_random_commands_agree_with_valkey(self):
+        dice, (client, _) = random.Random(1), self.start("eu,us", 3)
+        reference = self.enterContext(Client(self.enterContext(Reference()).port))
+        for _ in range(600):
+            commands = [draw_command(dice) for _ in range(8)]
+            commands = [["SELECT", dice.randrange(2)], *dice.choice([commands, [["MULTI"], *commands, ["EXEC"]]])]
+            for one in (client, reference):
+                one.raw(b"".join(Client.encode(*words) for words in commands))
+            for words in commands:
+                found, expected = client.read(), reference.read()
+                self.assertTrue(agrees(found, expected), f"{words!s:.80}: {found!s:.200}, not {expected!s:.200}")
+        self.assertNotIn("key", self.cluster.atoll("conflicts", "--json"))
+
+    def test_a_bitmap_beyond_one_reply_is_copied_saved_and_followed(self):
+        client, = self.start()
+        self.fill(client)
+        self.assertRegex(client.call("GET", "b").args[0], "^TOOLARGE .* GETRANGE")
+        pipeline(client, [["COPY", "b", "c"], ["RENAME", "c", "{c}1"], ["BITOP", "AND", "and", "b", "{c}1"],
+                          ["PEXPIREAT", "and", YEAR_2200_MS],
+                          ["RESTORE", "r", YEAR_2200_MS, client.call("DUMP", "b"), "ABSTTL"]])
+        for key in ("{c}1", "and", "r"):
+            self.assert_filled(client, key)
+            client.call("DEL", key)
+        self.assertIn(b"stored pieces: 294", self.tool("inspect", "b"))
+
+        client.call("SETRANGE", "b", 1 << 20, "gone")
+        self.tool("backup", "--to", self.path("backup"))
+        self.tool("changes", "--once", "--cursor", self.path("cursor"))
+        pipeline(client, [["SETRANGE", "b", 1 << 20, bytes(4)], ["PEXPIREAT", "b", YEAR_2200_MS],
+                          ["SETRANGE", "b", 5, TEXT[5:6]]])
+        events = [json.loads(line) for line in self.tool("changes", "--once", "--cursor", self.path("cursor")).split()]
+        self.assertEqual([(one["event"], one["type"], len(one["items"]), len(one["removed"]))
+                          for one in events if "key" in one], [("update", "pieces", 1, 1)])
+        self.tool("backup", "--to", self.path("backup"))
+        self.tool("export", "--rdb", self.path("dump.rdb"))
+        exported = self.tool("export")
+        self.assertLess(len(exported), 2 * len(TEXT))
+        for words in (["restore", self.path("backup")], ["import", "-"], ["import", self.path("dump.rdb")]):
+            pipeline(client, [["DEL", "b"], ["SETRANGE", "b", 9999, "x"]])
+            self.tool(*words, "--yes", feed=exported)
+            self.assertEqual(client.call("GETDEL", "b"), bytes(9999) + b"x")
+            self.tool(*words, "--yes", feed=exported)
+            self.assert_filled(client)
+        for records in ([{"offset": 0, "value": "a"}], [{"length": 1}, {"offset": 0, "value": "ab"}],
+                        [{"length": 2000}, {"offset": 1023, "value": "ab"}], [{"length": 1 << 30}]):
+            self.tool("import", "-", "--yes", status=1, feed=json.dumps({"key": "bad", "pieces": records}).encode())
+        self.assertEqual(client.call("KEYS", "*"), [b"b"])
+
+    @long_only
+    def test_a_bitmap_beyond_one_reply_goes_to_valkey_and_back(self):
+        client, = self.start()
+        server = self.enterContext(Reference())
+        self.fill(client)
+        self.tool("export", "--to", server.url, "--yes")
+        self.assert_filled(self.enterContext(Client(server.port)))
+        client.call("DEL", "b")
+        self.tool("import", server.url, "--yes")
+        self.assert_filled(client)
+
+    def test_concurrent_changes_merge_or_are_listed(self):
+        eu, us = self.start("eu,us")
+
+        def conflicts():
+            self.cluster.atoll("digest", "--wait", "100")
+            listed = [json.loads(line) for line in self.cluster.atoll("conflicts", "--json").split("\n") if line]
+            return {one["key"]: one["id"] for one in listed}
+
+        pipeline(eu, [["SET", "old", b"\xf0"], ["SET", "log", TEXT], ["SETBIT", "gone", 1, 1]])
+        self.assertEqual(conflicts(), {})
+        self.cluster.cut("eu", "us")
+        for number, client in enumerate((eu, us)):
+            pipeline(client, [["SETBIT", "users", user, 1] for user in range(number, 200, 2)])
+            pipeline(client, [["SETBIT", "old", number, 0], ["SETBIT", "old", 4 + number, 1],
+                              ["APPEND", "log", ["eu", "from us"][number]],
+                              [["DEL", "gone"], ["SETBIT", "gone", 7, 1]][number]])
+        self.cluster.heal()
+        ids = conflicts()
+        self.assertEqual(set(ids), {"log", "gone"})
+        for client in (eu, us):
+            self.assertEqual(pipeline(client, [["BITCOUNT", "users"], ["GET", "old"], ["EXISTS", "gone"], ["DBSIZE"],
+                                               ["GETRANGE", "log", len(TEXT), -1]]), [200, b"\x3c", 0, 3, b"eu"])
+        self.cluster.atoll("conflicts", "drop", "--yes", ids["log"])
+        self.cluster.atoll("conflicts", "restore", "--yes", ids["gone"])
+        self.assertEqual((conflicts(), us.call("GET", "gone")), ({}, b"A"))
+
+
+if __name__ == "__main__":
+    main()

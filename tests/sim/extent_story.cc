@@ -1,0 +1,208 @@
+#include "tests/sim/extent_story.h"
+
+#include <algorithm>
+#include <map>
+
+#include "crdt/deltas/extent_items.h"
+#include "region/request/request_backup.h"
+#include "region/request/request_conflict.h"
+#include "tests/sim/extent_history.h"
+#include "tests/sim/run.h"
+#include "tests/sim/stage.h"
+
+namespace atolldb::sim {
+namespace {
+
+using region::Op;
+using region::Outcome;
+using region::Request;
+using region::Response;
+
+class ExtentStory {
+ public:
+  ExtentStory(World& world, const Plan& plan)
+      : world_(world), plan_(plan), dice_(plan.seed ^ 0x657874656e74) {
+    sometimes(8, [this](uint32_t at) { set_new_bit(bits_, at); });
+    sometimes(2, [this](uint32_t at) { expire(bits_.key, at, 1'000'000'000 + dice_.below(1'000)); });
+    sometimes(2, [this](uint32_t at) { restore(at, 0); });
+    sometimes(6, [this](uint32_t at) { append(at); });
+    sometimes(6, [this](uint32_t at) { set_new_bit(brief_, at); });
+    sometimes(3, [this](uint32_t at) { expire(brief_.key, at, 1 + dice_.below(5'000)); });
+    sometimes(1,
+              [this](uint32_t at) { send(at, {.op = Op::del, .key = brief_.key}, [](const Response&) {}); });
+  }
+
+  Verdict finish() {
+    const auto wrong = what_fails([this] {
+      expect(world_.run_until([this] { return awaited_ == 0 && world_.converged() && world_.serving(); },
+                              kConvergenceBound, Duration::millis(500)),
+             "the replicas do not converge");
+      for (uint32_t at = 0; at < plan_.lasting_regions; ++at) {
+        for (const Bitmap* bitmap : {&bits_, &saved_, &brief_}) judge(*bitmap, at);
+        judge_log(at);
+      }
+    });
+    if (wrong) verdict_.fail(*wrong);
+    return verdict_;
+  }
+
+ private:
+  using Then = std::function<void(const Response&)>;
+  struct Bitmap {
+    Bytes key;
+    std::map<uint32_t, std::optional<bool>> bits = {};  // A bit without a value may be 0 or 1.
+  };
+  static constexpr uint32_t kBitsApart = 40'000, kSavedBytes = 20'000;
+
+  // Two clients take each step at once, often in different regions.
+  void sometimes(int times, const std::function<void(uint32_t)>& step) {
+    while (times-- > 0) {
+      const Instant when =
+          kPlanBegins + Duration{static_cast<int64_t>(dice_.below((plan_.ends - kPlanBegins).ns))};
+      for (int client = 0; client < 2; ++client)
+        world_.at(when, [this, step] { step(static_cast<uint32_t>(dice_.below(plan_.lasting_regions))); });
+    }
+  }
+
+  void send(uint32_t at, Request request, Then then) {
+    std::vector<uint32_t> machines = world_.known_to_clients(at);
+    std::erase_if(machines, [this](uint32_t machine) { return !world_.running(machine); });
+    if (machines.empty()) return then({.outcome = Outcome::rejected});
+    ++awaited_;
+    const uint32_t machine = machines[dice_.below(machines.size())];
+    const auto once = [this, machine, name = info_of(request.op).name + (" " + request.key.bytes()),
+                       waiting = std::make_shared<Then>(std::move(then))](const Response* response) {
+      if (!*waiting) return;
+      --awaited_;
+      world_.on_line(world_.now(), machine, LogLevel::info,
+                     name + " -> " + (response != nullptr ? response->message : "no reply"));
+      std::exchange(*waiting, {})(response != nullptr ? *response : Response{.outcome = Outcome::unknown});
+    };
+    world_.request(machine, std::move(request), once);
+    world_.at(world_.now() + Duration::seconds(10), [once] { once(nullptr); });
+  }
+
+  Response read(uint32_t at, const Request& request) {
+    Response reply{.outcome = Outcome::unknown};
+    for (int attempt = 0; reply.outcome != Outcome::done || (request.op == Op::conflicts && !reply.found);
+         ++attempt) {
+      expect(attempt < 60,
+             "a read of " + request.key.bytes() + " fails after the faults have ended: " + reply.message);
+      if (attempt > 0) world_.run_for(Duration::seconds(1));
+      send(at, request, [&reply](const Response& response) { reply = response; });
+      world_.run_until([this] { return awaited_ == 0; }, Duration::seconds(20), Duration::millis(5));
+    }
+    return reply;
+  }
+
+  // -- Writers
+
+  void set_bit(Bitmap& bitmap, uint32_t at, uint32_t bit, bool value) {
+    send(at, bit_request(bitmap.key, bit, value), [=, this, &bitmap](const Response& response) {
+      if (response.outcome == Outcome::rejected) return;
+      const bool is_sure = response.outcome == Outcome::done && &bitmap != &brief_;
+      bitmap.bits[bit] = is_sure ? std::optional(value) : std::nullopt;
+      if (is_sure && value && dice_.chance(1, 3)) set_bit(bitmap, at, bit, false);
+    });
+  }
+  void set_new_bit(Bitmap& bitmap, uint32_t at) {
+    set_bit(bitmap, at, ++numbers_ + (is_small_ ? 0 : kBitsApart * static_cast<uint32_t>(dice_.below(3))),
+            true);
+  }
+
+  void expire(const Bytes& key, uint32_t at, uint64_t ms) {
+    if (has_right_clocks(plan_))
+      send(at, {.op = Op::expire, .key = key, .expiry = {region::Expiry::Kind::in, ms}},
+           [](const Response&) {});
+  }
+
+  // Each step restores one bit, which is the first of its extent.
+  void restore(uint32_t at, uint32_t step) {
+    if (step == 2) return set_new_bit(saved_, at);
+    crdt::PutBack put{.piece = {.key = saved_.key, .kind = crdt::Piece::Kind::extents},
+                      .time_ms = 1,
+                      .context_items = {{.name = "hash"}}};
+    const uint32_t offset = 4096 * step;
+    if (step == 0) put.piece.items.push_back(crdt::length_item(kSavedBytes));
+    crdt::append_extent_items(put.piece.items, offset, "\x80");
+    saved_.bits.try_emplace(8 * offset);
+    send(at, region::put_back_request(put), [=, this](const Response& response) {
+      if (response.outcome != Outcome::done) return;
+      saved_.bits[8 * offset] = true;
+      restore(at, step + 1);
+    });
+  }
+
+  void append(uint32_t at) {
+    const Bytes word = "<" + std::to_string(100'000 + ++numbers_) + ">";
+    Request request{.op = Op::append, .key = log_};
+    for (uint64_t left = 1 + dice_.below(500); left > 0; --left) request.value += word;
+    const size_t size = request.value.size();
+    send(at, std::move(request), [=, this](const Response& response) {
+      if (response.outcome == Outcome::done) words_[word] = size / word.size();
+    });
+  }
+
+  // -- The judge
+
+  std::vector<region::ConflictEntry> conflicts(const Bytes& key, uint32_t at) {
+    std::vector<region::ConflictEntry> all;
+    for (const Response reply = read(at, {.op = Op::conflicts, .key = key});
+         const Bytes& bytes : reply.values)
+      all.push_back(*region::decode_conflict(bytes));
+    return all;
+  }
+
+  // Whole bitmaps conflict if they were written before the nodes had agreed on their format.
+  void judge(const Bitmap& bitmap, uint32_t at) {
+    const Bytes value = read(at, {.op = Op::get, .key = bitmap.key}).value;
+    const std::vector<region::ConflictEntry> found = conflicts(bitmap.key, at);
+    const bool has_whole = std::ranges::count(found, crdt::Type::none, &region::ConflictEntry::item_of) > 0;
+    expect(found.empty() || has_whole || &bitmap == &brief_, "the bits of " + bitmap.key + " conflict");
+    uint64_t ones = 0;
+    for (const auto& [bit, expected] : bitmap.bits) {
+      const bool is_set = crdt::BitField{.offset = bit}.read(value) == 1;
+      expect(has_whole || expected.value_or(is_set) == is_set,
+             "the bit " + std::to_string(bit) + " of " + bitmap.key + " is wrong");
+      ones += is_set ? 1 : 0;
+      ++verdict_.judged;
+    }
+    expect(crdt::count_ones(value, 0, 8 * value.size()) == ones,
+           bitmap.key + " has a bit that nobody has set");
+  }
+
+  void judge_log(uint32_t at) {
+    Bytes kept = read(at, {.op = Op::get, .key = log_}).value;
+    const std::vector<region::ConflictEntry> found = conflicts(log_, at);
+    expect(!found.empty() || kept.find('\0') == Bytes::npos, "the log has a gap, and no conflict");
+    for (const region::ConflictEntry& conflict : found) kept += conflict.value;
+    for (const auto& [word, written] : words_) {
+      size_t count = 0;
+      for (size_t place = kept.find(word); place != Bytes::npos; place = kept.find(word, place + 1)) ++count;
+      expect(found.empty() ? count == written : count >= written,
+             "the log and its conflicts have " + std::to_string(count) + " of " + std::to_string(written) +
+                 " words " + word);
+      ++verdict_.judged;
+    }
+  }
+
+  World& world_;
+  const Plan& plan_;
+  Prng dice_;
+  const bool is_small_ = dice_.chance(1, 3);
+  // The checkers of plain operations leave keys with this first letter alone.
+  Bitmap bits_{"g:bits"}, saved_{"g:saved"}, brief_{"g:brief"};
+  const Bytes log_ = "g:lines";
+  std::map<Bytes, size_t> words_;
+  uint32_t numbers_ = 0;
+  size_t awaited_ = 0;
+  Verdict verdict_{"extents"};
+};
+
+}  // namespace
+
+std::function<Verdict()> begin_extent_story(World& world, const Plan& plan) {
+  return [story = std::make_shared<ExtentStory>(world, plan)] { return story->finish(); };
+}
+
+}  // namespace atolldb::sim
