@@ -43,7 +43,8 @@ void ExtentSlot::add(const RowName& row, const Live& value) {
     std::tie(at->hlc, at->dot) = std::tie(value.hlc, value.dot);
   at->values.emplace_back(row, value.dot);
   // Every other value of the first line includes the original bytes, so a later join does not miss them.
-  if (versions.size() < 2 || !versions.back().extent.is_original()) return;
+  if (versions.size() < 2 || versions.front().extent.lacks_original || !versions.back().extent.is_original())
+    return;
   std::ranges::copy(versions.back().values, std::back_inserter(versions.front().values));
   versions.pop_back();
 }

@@ -22,8 +22,8 @@ struct ExtentSlot {
     std::vector<std::pair<RowName, Dot>> values;
   };
   uint64_t number = 0;
-  // There is one version for each line, and the winner comes first. Original bytes give way to any other
-  // line.
+  // There is one version for each line, and the winner comes first. Original bytes give way to a
+  // line that has replaced them.
   std::vector<Version> versions = {};
 
   void add(const RowName& row, const Live& value);

@@ -82,6 +82,8 @@ ExtentWriter::OpenSlot& ExtentWriter::open(uint64_t slot) {
   if (slot < kFirstExtentSlot) return opened;
   if (offset_of_slot(slot) < converted_.size()) {
     opened.extent.overwrite(BitPlane::of(BytesView(converted_).substr(offset_of_slot(slot))), {});
+  } else if (opened.stored.versions.empty()) {
+    opened.extent.lacks_original = true;
   } else if (opened.extent.end > stored_.length()) {
     const BitPlane shown = opened.stored.bits(stored_.length());
     if (shown.words != opened.extent.bits().words) opened.extent.overwrite(shown, line_);
@@ -163,9 +165,13 @@ void ExtentWriter::add_original(uint64_t slot, const BitPlane& bits) {
   original.overwrite(bits, {});
   if (head_) return add_parts({slot}, original);
   const Extent& held = open(slot).extent;
-  if (held.line != original.line) return;
-  original.join(held);
-  if (original.encode() != held.encode()) change(slot) = std::move(original);
+  if (!held.lacks_original) return;
+  if (held.line == original.line) return change(slot).join(original);
+  change(slot).lacks_original = false;
+  original.end = std::min(length_, offset_of_slot(slot + 1));
+  ExtentLoss overwritten(slot);
+  overwritten.add(slot, {std::move(original), dot_, hlc_, {}});
+  overwritten.journal(delta_, until_ms_);
 }
 
 // The value goes to every layer that has the slot. Each layer thus stays whole if a DEL has seen only the

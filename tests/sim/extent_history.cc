@@ -223,6 +223,26 @@ class ExtentHistory : ExtentRegions {
     expect(value() == base_.substr(1) + "/" && conflicts().empty(), "restores do not yield the saved string");
   }
 
+  void writes_overtake_restore() {
+    const std::vector<crdt::PieceItem> items = crdt::piece_in_extents(base_).items;
+    put_back(0, "saved", {items[0]});
+    settle();
+    run(0, {of(Op::setrange, "here", 0)});
+    run(1, {of(Op::append, "there")});
+    put_back(0, "saved", items);
+    settle();
+    expect(conflicts().size() == 2, "a write during a restore drops saved bytes silently");
+  }
+  void loser_is_journalled_twice() {
+    run(0, {of(Op::append, base_)});
+    run(1, {of(Op::set, "winner")});
+    deliver(1);
+    run(0, {of(Op::append, "more")});
+    deliver(0);
+    for (const size_t at : {0, 1}) run(at, {of(Op::del)});
+    settle();
+    expect(is_in_conflict(base_ + "more"), "one record of a losing string replaces another");
+  }
   void costs_stay_small() {
     const auto bytes_sent = [this] { return crdt::encode(sites_[1].inbox.back()).size(); };
     run(0, {bit(UINT32_MAX)});
@@ -401,6 +421,8 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::context_meets_write,
                                 &H::restores_meet,
                                 &H::costs_stay_small,
+                                &H::writes_overtake_restore,
+                                &H::loser_is_journalled_twice,
                                 &H::older_nodes_get_whole_strings};
   constexpr std::array kHistories{&H::writes_in_turn, &H::concurrent_bits, &H::concurrent_appends,
                                   &H::anything};

@@ -117,6 +117,9 @@ JournalRecord record_of(const Live& l, const std::vector<Live>& beside) {
   }
   out.hlc = l.hlc;
   out.value = l.value;
+  // Two regions may record different bytes of one head, and their records must not share a row.
+  if (l.form == ValueForm::expanded)
+    out.loser.actor.random ^= static_cast<uint32_t>(hash_of({}, l.value).low);
   const auto began_with_it = [&](const Live& total) {
     return total.dot.actor == l.dot.actor && (total.started == l.dot.counter || !total.earlier.empty());
   };
