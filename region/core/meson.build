@@ -84,6 +84,7 @@ region_core_with_canaries = files(
   'scheduler/move_steps.cc',
   'scheduler/script_run.cc',
   'scheduler/watch_tokens.cc',
+  'state/tracked_keys.cc',
   'state/cut_off.cc',
   'state/disk_shares.cc',
   'state/dump_snapshots.cc',

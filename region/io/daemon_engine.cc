@@ -50,6 +50,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.answer_join = join_handler_of(daemon);
   config.reports_races = true;
   config.subscriptions = daemon.subscriptions;
+  config.tracker = daemon.tracker;
   daemon.interpreter->set_audience(
       [&daemon](auto... channel) { return daemon.engine->audience(channel...); });
   daemon.interpreter->set_flush_observer([&daemon](uint8_t database, BytesView sender) {

@@ -53,6 +53,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.refusal_of_regions = [&daemon](auto... write) { return daemon.engine->refusal_of_regions(write...); };
   out.refusal_of_long_key = [&daemon](size_t bytes) { return daemon.engine->refusal_of_long_key(bytes); };
   out.subscriptions = daemon.subscriptions;
+  out.tracker = daemon.tracker;
   out.audience = [&daemon](auto... channel) { return daemon.engine->audience(channel...); };
   out.note_flush = [&daemon](const Access& access, const resp::Session& session, const std::string& text) {
     daemon.trail->record(audit::Kind::flush, actor_for(access, session.who, session.endpoint.peer), text);

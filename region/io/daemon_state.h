@@ -72,6 +72,7 @@ struct Daemon {
   std::shared_ptr<script::LuaInterpreter> interpreter;
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
+  std::shared_ptr<tracking::Tracker> tracker = std::make_shared<tracking::Tracker>();
   std::shared_ptr<topology::SlotMap> slot_map;  // null without a cluster port
   std::shared_ptr<topology::SentinelMap> sentinel_map;
   std::optional<resp::Sentinel> sentinel;

@@ -151,15 +151,20 @@ void CopyWaits::start(uint64_t id) {
 
 // -- Rounds
 
+region::Request partition_read(const region::NodeState& state, region::Op op, PartitionId partition) {
+  region::Request request{.op = op, .needs_quorum = true};
+  append_big_endian(request.args.emplace_back(), state.topology.placement.first_hash(raw(partition)));
+  if (region::has_loose_quorums(state.home()))
+    request.r = static_cast<uint8_t>(state.home().n - state.home().w + 1);
+  return request;
+}
+
 void CopyWaits::read(uint64_t id) {
   const auto at = rounds_.find(id);
   if (at == rounds_.end()) return;
   const region::NodeState& state = node_.state();
-  region::Request request{.op = region::Op::frontier, .value = at->second.dots, .needs_quorum = true};
-  append_big_endian(request.args.emplace_back(),
-                    state.topology.placement.first_hash(raw(at->second.partition)));
-  if (region::has_loose_quorums(state.home()))
-    request.r = static_cast<uint8_t>(state.home().n - state.home().w + 1);
+  region::Request request = partition_read(state, region::Op::frontier, at->second.partition);
+  request.value = at->second.dots;
   ++reads_in_flight_;
   node_.handle_request(state.now, {.client = Bytes(kRouteOfRound), .correlation = id}, std::move(request));
 }

@@ -21,6 +21,9 @@
 
 namespace atolldb::node {
 
+// Returns a read of a whole partition that no deposed coordinator can answer, even with loose quorums.
+region::Request partition_read(const region::NodeState& state, region::Op op, PartitionId partition);
+
 // A transaction waits once, when it has committed. Topology changes must work while regions are down.
 inline bool waits_for_regions(const region::Request& request) {
   return request.regions > 1 && region::info_of(request.op).effect == region::OpEffect::write &&

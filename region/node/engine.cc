@@ -21,6 +21,7 @@
 #include "region/node/region_report.h"
 #include "region/node/report.h"
 #include "region/node/service_port.h"
+#include "region/node/tracking_port.h"
 #include "region/node/users_port.h"
 #include "region/node/wan_port.h"
 #include "region/request/arguments.h"
@@ -59,6 +60,7 @@ class Engine::Impl {
         users(node, service_port, config.users, config.seed),
         subscriptions(config.subscriptions),
         broker(service_port, *subscriptions),
+        tracking_port(node, config.tracker),
         races(node, streams, config.reports_races) {
     node.host() = config.host;
     if (config.trail != nullptr)
@@ -123,6 +125,8 @@ class Engine::Impl {
         return joining || relayed ? ok() : broker.handle_message(now.monotonic, from, bytes);
       case services::kEventHandoverType:
         return joining || relayed ? ok() : notifier.handle_message(from, bytes);
+      case services::kNudgeType:
+        return tracking_port.handle_message(bytes);
       case services::kEventFlagsType:
         return joining ? ok() : event_setting.handle_message(from, bytes);
       case services::kAskEventsType:
@@ -406,6 +410,7 @@ class Engine::Impl {
   UsersPort users;
   const std::shared_ptr<const pubsub::Subscriptions> subscriptions;
   pubsub::Broker broker;
+  TrackingPort tracking_port;
   RaceDetector races;
   EventSetting event_setting{node, service_port};
   Notifier notifier{node, broker};
@@ -554,6 +559,7 @@ bool Engine::has_much_output() const {
 
 Output Engine::take_output() {
   impl_->follow_regions();
+  const bool has_polls = impl_->tracking_port.flush();
   const bool has_waits = !impl_->copy_waits.is_idle();
   if (has_waits) impl_->copy_waits.advance();
   while (impl_->tell_streams()) continue;
@@ -585,6 +591,7 @@ Output Engine::take_output() {
   out.next_deadline = std::min(
       {impl_->node.next_deadline(), impl_->streams.next_deadline(), impl_->notifier.next_deadline()});
   if (has_waits) out.next_deadline = std::min(out.next_deadline, impl_->copy_waits.next_deadline());
+  if (has_polls) impl_->tracking_port.take_replies(out);
   out.fatal = impl_->node.work().fatal;
   return out;
 }

@@ -35,6 +35,10 @@ namespace atolldb::audit {
 class Trail;
 }
 
+namespace atolldb::tracking {
+class Tracker;
+}
+
 namespace atolldb::node {
 
 using region::ClientId;
@@ -100,6 +104,7 @@ struct EngineConfig {
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;
   audit::Trail* trail = nullptr;  // If there is an audit trail, it outlives the engine.
   bool reports_races = false;
+  std::shared_ptr<tracking::Tracker> tracker = {};  // It knows which keys the node's Redis clients cache.
 };
 
 // The protections that these rights give.

@@ -121,6 +121,8 @@ using NamesSender = ProgramFlag<1 << 18>;
 // without effect if it may return destroyed data. Nodes before version 0.6 ignore both flags.
 using ReportsEffects = ProgramFlag<1 << 26>;
 using RefusesPops = ProgramFlag<1 << 27>;
+// Scripts report the keys that they read without having declared them, for client-side caching.
+using ReportsReads = ProgramFlag<1 << 30>;
 using ReadOnly = Flag<1024, Op::script_alone>;
 // The commands are independent requests of a pipeline (rule 50), so large replies make the request fail.
 using IsBundle = Flag<1 << 20, Op::transaction, Op::transaction_read>;

@@ -179,6 +179,10 @@ void Commands::run_command(Run& run, const std::vector<BytesView>& words, resp::
     publish(run, command, words, out);
   else
     run_on_keys(run, command, words, out);
+  if (region::arg::ReportsReads::of(run.script) && command.has(Command::kReadOnly)) {
+    if (!run.undeclared_reads) run.undeclared_reads = std::make_unique<pubsub::UndeclaredReads>(run.script);
+    for (const BytesView key : resp::keys_of(command, words)) run.undeclared_reads->note(key);
+  }
   if (resp::is_flush_command(command) && out.front().starts_with('+') &&
       !std::exchange(run.flushed_database, session_.database))
     run.messages.push_back(resp::flush_notice(session_.database));

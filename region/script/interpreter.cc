@@ -256,6 +256,7 @@ class LuaInterpreter::Execution final : public Running {
                   "let it return less")
               .text;
     outcome_.ran.wanted = std::move(run_.wanted);
+    if (run_.undeclared_reads) run_.undeclared_reads->add_notice_to(run_.messages);
     if (!outcome_.error) pubsub::put_messages_before(outcome_.ran.reply, std::move(run_.messages));
   }
 

@@ -25,6 +25,7 @@ struct Run {
   int protected_calls = 0;                     // that are under way
   std::vector<pubsub::Message> messages = {};  // that the script has published
   size_t message_bytes = 0;
+  std::unique_ptr<pubsub::UndeclaredReads> undeclared_reads = {};
   std::optional<uint8_t> flushed_database = {};
   std::optional<Key> wanted = {};    // This is the first key that a script without a key has tried to use.
   std::optional<Errc> refusal = {};  // The script has met an error that Redis would not have raised.

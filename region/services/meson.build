@@ -5,9 +5,10 @@ subdir('audit')
 subdir('feed')
 subdir('pubsub')
 subdir('slow')
+subdir('tracking')
 subdir('users')
 services_with_canaries_lib = static_library('services_with_canaries',
-  audit_with_canaries, pubsub_with_canaries, request_with_canaries, users_with_canaries,
+  audit_with_canaries, pubsub_with_canaries, request_with_canaries, tracking_with_canaries, users_with_canaries,
   override_options: batch_options,
   dependencies: [request_dep, topology_dep])
 services_lib = static_library('services', audit_sources, feed_sources, pubsub_sources, slow_sources, users_sources,

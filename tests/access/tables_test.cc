@@ -239,6 +239,7 @@ Does what(Op op) {
                                               {Op::cluster, Does::ask_node},
                                               {Op::await_copies, Does::ask},
                                               {Op::frontier, Does::ask_node},
+                                              {Op::track, Does::all},
                                               {Op::await_items, Does::ask},
                                               {Op::end_wait, Does::ask},
                                               {Op::announce, Does::ask},

@@ -4,5 +4,5 @@
 atoll_sim_canaries_sources = [files('hunt.cc', 'main.cc'),
   crdt_with_canaries, region_core_with_canaries, pubsub_with_canaries, request_with_canaries,
   events_with_canaries, resp_with_canaries, storage_with_canaries, users_with_canaries, wan_core_with_canaries,
-  audit_with_canaries]
+  audit_with_canaries, tracking_with_canaries]
 atoll_sim_canaries_args = ['-DATOLL_CANARIES', '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root())]

@@ -178,6 +178,12 @@ test('cluster kept users, with restarts', python, args: [files('kept_users_test.
   env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: ['long'], timeout: 300)
 test('cluster pub/sub', python, args: [files('pubsub_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+foreach name, suite : {'OneNode': 'cluster', 'Exact': 'long'}
+  test('cluster tracking ' + name, python, args: [files('tracking_test.py'), name], env: cluster_environment,
+    depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 600)
+endforeach
+test('cluster tracking with node-redis', python, args: [files('tracking_node_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 900)
 test('cluster keyspace notifications', python, args: [files('notifications_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 foreach name : ['pubsub_faults', 'pubsub_programs']

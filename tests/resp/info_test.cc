@@ -149,7 +149,7 @@ TEST_CASE("RESP: subcommands that are not offered are refused with the reason", 
   for (const std::vector<Bytes>& words : std::vector<std::vector<Bytes>>{
            {"OBJECT", "IDLETIME", "x"}, {"CONFIG", "SET", "port", "1"}, {"MEMORY", "STATS"}})
     CHECK(has(ask(words), "(not offered: "));
-  CHECK(ask({"client", "tracking", "on"}).starts_with("-NOTOFFERED "));
+  CHECK(ask({"client", "pause", "1"}).starts_with("-NOTOFFERED "));
   CHECK(ask({"CONFIG", "SET", "port", "1"}).starts_with("-ERR "));
   CHECK(ask({"CLIENT", "WHAT"}) == "-ERR unknown subcommand 'WHAT'. Try CLIENT HELP.\r\n");
   CHECK(ask({"CONFIG", "GET"}) == "-ERR wrong number of arguments for 'config|get' command\r\n");

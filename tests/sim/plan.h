@@ -105,6 +105,7 @@ struct Plan {
   bool has_light_feed = false;  // The feed has few readers and writers, because other loads run beside it.
   bool has_extents = false;     // see extent_story.h
   bool changes_users = false;   // see user_story.h
+  bool has_caches = false;      // see cache_story.h
   std::vector<PlannedOperation> operations;  // in the order of time
   std::vector<PlannedFault> faults;          // likewise
 };

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "tests/sim/backup_story.h"
+#include "tests/sim/cache_story.h"
 #include "tests/sim/clock_jumps.h"
 #include "tests/sim/clock_operator.h"
 #include "tests/sim/driver.h"
@@ -69,8 +70,10 @@ class Runner {
     const auto judge_extents = plan_.has_extents ? begin_extent_story(world_, plan_) : nullptr;
     const auto judge_feed =
         plan_.world.feed_bytes_max > 0 ? begin_feed_story(world_, plan_, faults_) : nullptr;
+    const auto judge_caches = plan_.has_caches ? begin_cache_story(world_, plan_) : nullptr;
     world_.run_until(plan_.ends);
     faults_.heal();
+    if (judge_caches) add_verdict(judge_caches());
     if (judge_joins) add_verdict(judge_joins());
     const bool changes = takes_another_change();
     const bool finished =
@@ -181,7 +184,7 @@ class Runner {
     const bool has_only_expiring =
         std::ranges::all_of(expiring_, [](const Operation& o) { return expires_soon(o.key); }) &&
         expiring_.size() == result_.history.size() && !plan_.backup && !plan_.streams && !plan_.has_extents &&
-        plan_.world.feed_bytes_max == 0;
+        !plan_.has_caches && plan_.world.feed_bytes_max == 0;
     const auto look = [&] {
       left_behind_.clear();
       for (uint32_t i = 0; i < world_.machines(); ++i)

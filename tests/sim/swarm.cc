@@ -43,6 +43,7 @@ class Swarm {
     if (plan.has_light_feed) plan_feed_story(plan);
     plan.has_extents = may_have_extents && story_dice_.chance(scenario_.chosen_percent, 100);
     if (plan.has_extents) keep_first_regions(plan);
+    plan.has_caches = is_story_chosen();
     return plan;
   }
 
@@ -165,9 +166,31 @@ class Swarm {
 
 Plan draw_swarm(uint64_t seed) { return Swarm(seed).draw(true); }
 
+Plan draw_cache_swarm(uint64_t seed) {
+  Scenario scenario;
+  scenario.regions = {1, 1};
+  scenario.nodes = {3, 3};
+  scenario.quorums = {{3, 2, 2}};
+  scenario.partitions = {2, 2};
+  scenario.seconds = {40, 40};
+  scenario.operations_per_second = {1, 1};
+  Plan plan = make_plan(scenario, seed);
+  plan.has_caches = true;
+  plan.faults.resize(2);
+  for (uint32_t i = 0; i < 2; ++i) {
+    PlannedFault& fault = plan.faults[i] = {};
+    fault.id = i;
+    fault.kind = i == 0 ? FaultKind::kill : FaultKind::isolate;
+    fault.at = kPlanBegins + Duration::seconds(5 + 15 * i);
+    fault.lasts = Duration::seconds(2 + 16 * i);
+    fault.a = static_cast<uint32_t>((seed + i) % 3);
+  }
+  return plan;
+}
+
 Plan draw_recorded_swarm(uint64_t seed) {
   Plan plan = Swarm(seed).draw(false);
-  plan.world.reports_races = false;
+  plan.world.reports_races = plan.has_caches = false;
   return plan;
 }
 

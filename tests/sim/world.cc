@@ -506,6 +506,7 @@ void World::flush(uint32_t i, std::string_view event, size_t bytes) {
     network_.send(now_, i, receiver(i, machine_of_.at(raw(frame.to))), std::move(frame.bytes));
   for (const pubsub::Message& message : out.messages)
     if (on_message) on_message(i, message);
+  if (on_woken && machine.tracker->has_woken()) on_woken(i);
   for (const NodeNumber peer : out.renewals)
     at(now_, [this, i, to = receiver(i, machine_of_.at(raw(peer)))] { network_.renew(now_, i, to); });
   if (out.next_deadline != Instant::never()) {

@@ -241,6 +241,11 @@ class World {
   // The subscriptions of a machine's clients, which outlast its processes, and the messages for them.
   pubsub::Subscriptions& subscriptions(uint32_t machine) { return *machines_[machine].subscriptions; }
   std::function<void(uint32_t machine, const pubsub::Message&)> on_message;
+  // Each process has its own tracker. The observer is called when that tracker has woken connections.
+  const std::shared_ptr<tracking::Tracker>& tracker(uint32_t machine) const {
+    return machines_[machine].tracker;
+  }
+  std::function<void(uint32_t machine)> on_woken;
   // Counts the rows of all its partitions.
   size_t rows_stored(uint32_t machine);
   bool has_vote(uint32_t machine);
@@ -292,6 +297,7 @@ class World {
     std::shared_ptr<topology::SlotMap> slot_map;
     std::shared_ptr<topology::SentinelMap> sentinel_map;
     std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
+    std::shared_ptr<tracking::Tracker> tracker;
     bool paused = false, mute = false;
     bool joins = false;  // it has come with a later file
     bool known = true;   // to clients

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "region/services/audit/trail.h"
+#include "region/services/tracking/tracker.h"
 #include "tests/sim/world.h"
 
 namespace atolldb::sim {
@@ -53,6 +54,7 @@ struct World::Process final : EventLog {
       return ok();
     };
     config.subscriptions = world.machines_[machine].subscriptions;
+    config.tracker = world.machines_[machine].tracker = std::make_shared<tracking::Tracker>();
     config.answer_join = world.answer_join;
     config.trail = &trail;
     config.out_after = world.options_.out_after;

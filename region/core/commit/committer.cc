@@ -7,24 +7,45 @@
 
 namespace atolldb::region {
 
+namespace {
+template <typename Visit>
+void each_changed_key(const Update& update, const Visit& visit) {
+  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
+  if (delta == nullptr || (*delta)->more.empty()) return visit(update.key);
+  for (const auto& [key, parts] : (*delta)->sections())
+    if (!parts.empty() || (*delta)->omitted > 0) visit(key);
+}
+
+// Unlike a watch, a cached key can be registered while a draft has already changed it, so every update
+// counts.
+[[gnu::noinline]] void invalidate_caches(const Term& term, const Update& update,
+                                         std::span<PendingAnswer> answers) {
+  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
+  if (delta != nullptr && (*delta)->fold && (*delta)->parts.empty()) return;
+  TrackedKeys& tracked = term.work.tracked;
+  const PartitionId partition = term.partition.id;
+  const uint64_t writer = answers.size() == 1 ? tracked.next_writer(partition) : 0;
+  each_changed_key(update, [&](KeyView key) { tracked.note_change(partition, key, writer); });
+  for (PendingAnswer& answer : answers)
+    if (answer.session && !answer.to.weak)
+      answer.response.token =
+          tracked.mark_for(partition, answer.to.token != 0 ? answer.to.via : term.node.self, writer);
+}
+}  // namespace
+
 Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers) {
   Partition& partition = term_.partition;
   Work& work = term_.work;
   const Merged merged = std::visit(
       [&](auto* effect) { return partition.merge(term_.epoch, update.entry, *effect); }, update.effect);
   if (merged != Merged::merged) return merged;
-  const auto note_change = [&](KeyView key) {
+  each_changed_key(update, [&](KeyView key) {
     if (update.ends_watches) work.watches.note_change(key, term_.now());
     // A conditional write adds no items until it is committed and applied, so it wakes blocked clients later.
     if (!update.entry.pending()) work.awaited.note_change(key);
-  };
+  });
+  if (!work.tracked.empty()) invalidate_caches(term_, update, answers);
   const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
-  if (delta == nullptr || (*delta)->more.empty()) {
-    note_change(update.key);
-  } else {
-    for (const auto& [key, parts] : (*delta)->sections())
-      if (!parts.empty() || (*delta)->omitted > 0) note_change(key);
-  }
   // The node streams only count up to W, and a fold has more dots than its number could stand for.
   const auto has_own_quorum = [](const PendingAnswer& answer) { return answer.copies > 0 || answer.to.weak; };
   const bool may_stream =

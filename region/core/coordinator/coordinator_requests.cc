@@ -36,6 +36,7 @@ struct Coordinator::Handlers {
     self.term_.raise_to_seen(request);
     answer_watch(self.term_, self.reads_, request, to, deadline);
   }
+  void track() const { answer_poll(self.term_, self.reads_, request, to, deadline); }
   void read_frontier() const;
 
   Coordinator& self;

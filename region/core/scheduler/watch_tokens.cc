@@ -6,6 +6,8 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/replica/expiry.h"
+#include "region/core/state/key_observer.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::region {
 
@@ -72,6 +74,35 @@ void answer_watch(Term& term, ReadPath& reads, const Request& request, const Rep
   if (action == WatchAction::begin ? canary("watch_on_unsettled_rows") : !response.found)
     return term.replies.send(to, std::move(response));
   if (action == WatchAction::claim) watches.claim(request.key, claimant, term.now());
+  reads.answer(request, to, deadline, std::move(response));
+}
+
+// The reply waits until the partition's earlier updates are committed. A read that follows the reply thus
+// sees every update that later polls do not report.
+void answer_poll(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline) {
+  Partition& partition = term.partition;
+  const auto poll = decode_versioned<TrackingPoll>(kTrackingVersion, request.value, "a poll");
+  const auto is_foreign = [&](KeyView key) {
+    return key.size() > kKeyBytesMax || term.node.topology.placement.partition_of_key(key) != partition.id;
+  };
+  const auto is_too_long = [](const Bytes& prefix) { return prefix.size() > kPolledPrefixBytesMax; };
+  if (!poll || poll->keys.size() > kPolledKeysMax || poll->prefixes.size() > kPolledPrefixesMax ||
+      std::ranges::any_of(poll->keys, is_foreign) || std::ranges::any_of(poll->prefixes, is_too_long))
+    return term.replies.reject(to, Errc::invalid, "the value is not a poll for keys of this partition");
+  partition.tell_time();
+  const auto expiry_of = [&](KeyView key) {
+    const bool is_changing = partition.conditional.waits_for(key) || partition.data().is_half_merged(key);
+    return is_changing ? 0 : first_expiry(partition.data(), key, term.next_dot());
+  };
+  const KeyObserver* observer = term.work.key_observer;
+  const TrackedKeys::Source source{
+      partition.id, {term.epoch, term.syncs}, term.work.prng.next(),
+      term.now(),   partition.data().time(),  observer != nullptr ? observer->expiries_seen_ms(partition) : 0,
+      expiry_of};
+  Response response;
+  response.value = encode_versioned(
+      kTrackingVersion, term.work.tracked.poll(source, to.token != 0 ? to.via : term.node.self, *poll));
+  if (canary("poll_is_not_confirmed")) return term.replies.send(to, std::move(response));
   reads.answer(request, to, deadline, std::move(response));
 }
 

@@ -11,6 +11,8 @@ namespace atolldb::region {
 
 // Answers Op::watch.
 void answer_watch(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline);
+// Answers Op::track, whose registrations end for the same reasons as watches (rule 86).
+void answer_poll(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline);
 // Returns whether all tokens of the transaction are still valid. Expiry is judged by the time set on the
 // replica.
 bool watches_hold(const Term& term, const Request& transaction);

@@ -22,6 +22,7 @@
 #include "region/core/state/received_numbers.h"
 #include "region/core/state/script_turns.h"
 #include "region/core/state/session_stamps.h"
+#include "region/core/state/tracked_keys.h"
 #include "region/core/state/watches.h"
 #include "region/core/state/write_windows.h"
 
@@ -89,8 +90,9 @@ struct Work {
   DiskShares disk_shares;
   ScriptTurns scripts;
   Watches watches;
+  TrackedKeys tracked;
   AwaitedKeys awaited;
-  KeyObserver* key_observer = nullptr;  // This is set only while keyspace notifications have a subscriber.
+  KeyObserver* key_observer = nullptr;  // This is set only while clients want keyspace events or prefixes.
   GrantObserver* grant_observer = nullptr;  // This is set only in a cluster of several regions.
   KeptReplies kept_replies;
   LargeUpdates large_updates;  // the large updates that this node holds

@@ -28,6 +28,10 @@ constexpr Duration kLargePipelineGapMax = Duration::millis(500);
 // and gone. Its connection is ended if its next command would have to wait longer than this.
 constexpr Duration kSlowedAfterEndMax = Duration::seconds(2);
 
+bool listens_silently(const resp::Session& session) {
+  return session.tracking && (session.tracking->is_on() || session.tracking->cache.is_target);
+}
+
 std::string seconds_of(Duration duration) { return std::to_string(duration.as_millis() / 1000); }
 }  // namespace
 
@@ -132,7 +136,7 @@ void RespServer::look_after(Peer& peer) {
     if (peer.paused && peer.readable_bytes() > 0) return;  // The server is the one that is not reading.
     end(peer, "the rest of a command did not come for " + seconds_of(limits_.half_sent_max) + " s");
   } else if (!peer.connection.has_output() && peer.connection.idle() &&
-             now_ - peer.heard > limits_.idle_max) {
+             !listens_silently(peer.connection.session()) && now_ - peer.heard > limits_.idle_max) {
     leave(peer);
   }
 }

@@ -97,6 +97,7 @@ class RespServer {
   // Resumes connections whose wait for a rate limit is over. Once a second, it also ends stalled connections.
   void tick(Instant now);
   Instant next_deadline() const {
+    if (node_.tracker->has_urgent_polls() || node_.tracker->has_woken()) return now_;
     const Instant next = pipelines_until_ ? std::min(next_tick_, now_ + kPipelineGapMax) : next_tick_;
     return slowed_.empty() ? next : std::min(next, slowed_.begin()->first);
   }
@@ -170,6 +171,7 @@ class RespServer {
 
   // -- resp_subscribers.cc
   void push(Peer& peer, BytesView message);
+  void wake_caches();
   void bound_unread_messages();
   void dismiss_forbidden_subscribers();
   void disconnect_subscriber(Peer& peer, const char* why);

@@ -55,6 +55,21 @@ void RespServer::push(Peer& peer, BytesView message) {
   if (pushed_bytes_ >= limits_.message_bytes_all_max / 8) bound_unread_messages();
 }
 
+void RespServer::wake_caches() {
+  for (const uint64_t handle : node_.tracker->take_woken()) {
+    Peer* peer = peers_.find(Name::unpack(handle));
+    if (peer == nullptr) {
+      node_.tracker->close(handle);
+      continue;
+    }
+    if (peer->unwritten == 0) peer->wrote = now_;
+    const bool is_in_time = peer->connection.wake(peer->asked);
+    took(*peer);
+    if (!is_in_time && !peer->is_deaf)
+      disconnect_subscriber(*peer, "an unfinished reply delays its invalidations");
+  }
+}
+
 // Writes to the sockets. While the total is still above the limit, the slowest subscriber is disconnected.
 void RespServer::bound_unread_messages() {
   pushed_bytes_ = 0;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/expiry.h"
 #include "region/request/arguments.h"
 #include "region/request/request_own_keys.h"
 
@@ -49,7 +50,8 @@ bool may_remove_unnamed(const region::Request* write) {
 // -- Subscribers and terms
 
 void Notifier::flush_now() {
-  const bool is_wanted = flags().publish_any() && broker_.track_event_subscribers();
+  const bool is_wanted =
+      (flags().publish_any() && broker_.track_event_subscribers()) || node_.work().tracked.wants_expiries();
   if (is_wanted && !is_observing()) start();
   if (!is_wanted && is_observing()) stop();
   std::erase_if(with_queue_, [this](PartitionId id) {
@@ -246,7 +248,9 @@ size_t Notifier::report_due(Led& led, size_t entries_max) {
   const uint64_t until_ms =
       canary("expired_without_watermark") ? now_ms() : coordinator.watermark().wall_ms();
   const auto report = [&](KeyView key, pubsub::KeyEvents events) {
-    if (!has_no_events(key)) enqueue(led, {}, key, events);
+    if (has_no_events(key)) return;
+    enqueue(led, {}, key, events);
+    if (state.work.tracked.wants_expiries()) invalidate_caches(led, partition.data(), key, until_ms);
   };
   size_t handled = 0;
   while (led.due.has_work(until_ms)) {
@@ -263,6 +267,15 @@ size_t Notifier::report_due(Led& led, size_t entries_max) {
     coordinator.want_watermark(crdt::Hlc::from_wall(now_ms()), false);
   }
   return handled;
+}
+
+// After concurrent writes, a part of a key can expire without any event, so the key is visited again then.
+void Notifier::invalidate_caches(Led& led, const crdt::Replica& data, KeyView key, uint64_t at_ms) {
+  node_.work().tracked.note_change(led.id, key);
+  const KeyAt left(data, key, at_ms);
+  if (!left.is_present()) return;
+  const uint64_t next_ms = crdt::remove_expired(data, key, {{}, 1}).next_ms;
+  if (next_ms > at_ms) led.due.await(left.state, next_ms);
 }
 
 uint64_t Notifier::expiries_seen_ms(const region::Partition& partition) const {

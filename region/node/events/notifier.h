@@ -6,7 +6,8 @@
 // - Events are published in the order of their merges, and only after their updates are committed.
 // - An expiry is published only when a watermark covers it, so a deposed coordinator publishes none.
 // - Up to its inherited timestamp, a coordinator publishes only what its predecessor has handed over.
-// - Without a subscriber in the region, the notifier holds no state and observes no merge.
+// - The notifier holds no state and observes no merge, unless the region has a subscriber, or a client tracks
+//   prefixes and so needs the expiries of all keys (rule 86).
 
 #include <array>
 #include <deque>
@@ -34,7 +35,7 @@ class Notifier final : public region::KeyObserver {
   // Follows the setting and the subscriptions, and publishes what is committed. The engine calls this before
   // it sends anything, so a subscription or setting is in force by the time it is acknowledged.
   void flush() {
-    if (flags().bits != 0 || is_observing()) flush_now();
+    if (flags().bits != 0 || is_observing() || node_.work().tracked.wants_expiries()) flush_now();
   }
   Instant next_deadline() const { return next_step_; }
 
@@ -113,6 +114,7 @@ class Notifier final : public region::KeyObserver {
   void push(Led& led, QueuedEvents&& queued);
   void warn_of_silent_subscriptions();
   size_t report_due(Led& led, size_t entries_max);
+  void invalidate_caches(Led& led, const crdt::Replica& data, KeyView key, uint64_t at_ms);
   Merging begin_change(Led& led, const region::Partition& partition, const crdt::Delta& delta,
                        const crdt::SectionView& section);
   pubsub::KeyEvents end_change(Led& led, const crdt::Replica& data, const Merging& merging);

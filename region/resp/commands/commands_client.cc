@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "region/resp/commands/commands_tracking.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
 
@@ -60,7 +61,8 @@ std::string describe(const Call& call, const ClientState& client) {
     out += (out.empty() ? "" : " ") + std::string(name) + "=" + value;
   };
   const Duration age = call.node.statistics->now() - session.since;
-  const std::string flags = std::string(session.subscriber ? "P" : "") + (session.queued ? "x" : "");
+  const std::string flags =
+      std::string(session.subscriber ? "P" : "") + (session.queued ? "x" : "") + tracking_flags_of(session);
   field("id", std::to_string(session.id));
   field("addr", session.endpoint.peer);
   field("laddr", session.endpoint.local);
@@ -85,7 +87,7 @@ std::string describe(const Call& call, const ClientState& client) {
   field("events", "r");
   field("cmd", asks ? "client|" + lower(call.words[1]) : implied_command(session));
   field("user", user != nullptr ? user->name : region::kDefaultUser);
-  field("redir", "-1");
+  field("redir", std::to_string(redirect_id_of(session)));
   field("resp", std::to_string(static_cast<int>(session.protocol)));
   field("lib-name", session.lib_name);
   field("lib-ver", session.lib_version);
@@ -225,6 +227,11 @@ constexpr Subcommand kSubcommands[] = {
     {"kill", -3, "<address> | ID|ADDR|LADDR|USER|TYPE|MAXAGE|SKIPME <value> ...", kill_clients,
      kAnywhere | kAdmin},
     {"reply", 3, "on|off|skip", set_reply_mode, kMutes},
+    {"tracking", -3, "on|off [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]",
+     client_tracking, kTracks},
+    {"caching", 3, "yes|no", client_caching},
+    {"getredir", 2, "", client_getredir},
+    {"trackinginfo", 2, "", client_trackinginfo},
     {"no-evict", 3, "on|off", on_or_off, kAdmin},
     {"no-touch", 3, "on|off", on_or_off},
 };

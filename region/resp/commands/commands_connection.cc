@@ -31,6 +31,7 @@ void reset(Call& call) {
   call.session.queued.reset();
   call.session.watched = {};
   call.session.subscriber.reset();
+  if (call.session.tracking) call.session.tracking->turn_off();
   call.session.name.clear();
   call.session.replies = Replies::on;
   call.session.r = call.session.w = call.session.database = 0;

@@ -83,7 +83,7 @@ std::vector<Request> publications_of(Conversation& c, Response& ran) {
   std::vector<Request> requests;
   if (!c.publishes) return requests;
   for (pubsub::Message& message : pubsub::take_messages(ran.value))
-    requests.push_back(publish_request(std::move(message)));
+    requests.push_back(publish_request(std::move(message), c.session));
   c.awaits_turn = !requests.empty();
   return requests;
 }

@@ -23,8 +23,6 @@ constexpr NotOffered kNotOffered[] = {
     // These are unsupported subcommands of supported commands.
     {"acl|load ", "nodes read no ACL file; use atoll access import"},
     {"acl|log ", "each node logs refused commands and failed authentications"},
-    {"client|caching client|getredir client|tracking client|trackinginfo ",
-     "client-side caching is not implemented"},
     {"client|pause client|unpause ", "a failover does not need clients to pause"},
     {"cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports "
      "cluster|delslots "
@@ -56,7 +54,7 @@ constexpr std::pair<BytesView, int> kCommandUses[] = {
     {"cluster latency ", kServesTools},
     {"migrate ", kMovesData},
     {"restore-asking swapdb ", kMovesData},
-    {"client|tracking commandlog lastsave memory replconf ", kServesTools}};
+    {"commandlog lastsave memory replconf ", kServesTools}};
 
 bool lists_command(BytesView names, BytesView name) {
   return Bytes(" ").append(names).find(Bytes(" ").append(lower(name)).append(" ")) != Bytes::npos;

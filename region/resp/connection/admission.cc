@@ -151,9 +151,10 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
     node_.note_refused(session, command->name);
     return reject(*fault);
   }
-  if (session.queued && command->keys.empty() && command->has(Command::kMutes, words))
-    return reject(Failure(ErrorCode::not_offered,
-                          "'client|reply' cannot be part of a transaction; send it before MULTI"));
+  if (session.queued && command->keys.empty() && command->has(Command::kMutes | Command::kTracks, words))
+    return reject(
+        Failure(ErrorCode::not_offered,
+                "'client|" + lower(words[1]) + "' cannot be part of a transaction; send it before MULTI"));
   if (session.queued && command->has(Command::kOnCopies))
     return reject(
         Failure(ErrorCode::not_offered, "'" + Bytes(command->name) + "' cannot be part of a transaction"));

@@ -56,14 +56,26 @@ void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
   // If nothing is buffered, the commands are parsed in place without a copy.
   if (!follows_buffered) bytes.remove_prefix(begin_commands(bytes, asked));
   if (!bytes.empty()) input_.append(bytes);
-  follows_buffered ? go_on(asked) : pipeline_.release(asked);
+  follows_buffered || session().tracking ? go_on(asked) : pipeline_.release(asked);
 }
 
 void Connection::go_on(std::vector<Asked>& asked) {
+  if (caching_.holds_requests()) return caching_.deliver(pipeline_);
   pipeline_.advance(asked);
+  if (session().tracking) caching_.deliver(pipeline_);
   if (session().subscriber && !holds_messages()) pipeline_.replies().release_messages(pipeline_.session());
   if (!input_.buffered().empty() && !blocked()) input_.consume(begin_commands(input_.buffered(), asked));
   pipeline_.release(asked);
+  if (session().tracking) caching_.hold_requests(pipeline_, asked);
+}
+
+// The target of a redirection gets its Tracking here.
+bool Connection::wake(std::vector<Asked>& asked) {
+  Tracking::open(pipeline_.session(), node_);
+  for (Caching::Answer& one : caching_.resume(pipeline_, asked))
+    answer(one.slot, one.number, std::move(one.response), asked);
+  go_on(asked);
+  return !caching_.is_stuck();
 }
 
 size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
@@ -87,6 +99,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
     }
     if (parsed == Parsed::refused) {
       ++commands_;
+      if (session().tracking) session().tracking->begin(nullptr, {}, session(), node_);
       Admission::apply_reply_mode(nullptr, {}, pipeline_);
       pipeline_.refuse(Failure(ErrorCode::too_large, parser.error()));
     } else if (is_interrupted() && !parser.words().empty() && !read_ahead.covers(first_at + begun)) {
@@ -94,7 +107,8 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
       pipeline_.refuse(Failure(ErrorCode::unavailable, "not carried out, because this node is stopping"));
     } else if (const std::vector<BytesView>& words = parser.words(); !words.empty()) {
       const Command* command = find_command(words.front());
-      const bool waits = admission_.await_earlier(command, words, pipeline_);
+      const bool waits = admission_.await_earlier(command, words, pipeline_) ||
+                         (session().tracking && caching_.await_earlier(command, words, pipeline_, asked));
       const uint64_t at = first_at + begun;
       read_ahead.note_command(at, parser, session().database);
       if (waits || (pipeline_.empty() && try_read_ahead(command, bytes.substr(begun), asked)) ||
@@ -105,6 +119,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
       Admission::apply_reply_mode(command, words, pipeline_);
       pipeline_.note_command(at, parser.size(), begun + parser.size() == bytes.size());
       ++commands_;
+      if (session().tracking) caching_.begin(command, pipeline_);
       admission_.submit(command, words, pipeline_, asked);
     }
     begun += parser.size();
@@ -129,6 +144,7 @@ bool Connection::try_read_ahead(const Command* command, BytesView input, std::ve
 void Connection::answer(uint32_t slot, uint32_t number, region::Response&& response,
                         std::vector<Asked>& asked) {
   Session& state = pipeline_.session();
+  if (state.tracking && caching_.try_defer(slot, number, response, pipeline_)) return;
   if (number == ReadAhead::kNumber) {
     if (!pipeline_.read_ahead().is_waiting()) return;
     if (!state.has_lost_history) region::join(state.seen, {node_.region_id, response.seen});
@@ -199,7 +215,7 @@ void Connection::end(BytesView why) {
 // Cancels an abandoned wait of a blocking pop. The response to this request is dropped, and the pop continues
 // when the response to its own wait arrives.
 void Connection::end_abandoned_wait(std::vector<Asked>& asked) {
-  if (!pipeline_.barrier()->blocking.is_abandoned) return;
+  if (!pipeline_.barrier()->blocking.is_abandoned || caching_.holds_requests()) return;
   pipeline_.barrier()->blocking.is_waiting = false;
   region::Request request = request_to_end_wait(session().id, region::WaitEnd::abandoned);
   request.key.move_to(session().database);

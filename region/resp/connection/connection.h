@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "region/resp/connection/admission.h"
+#include "region/resp/connection/caching.h"
 #include "region/resp/connection/input_buffer.h"
 
 namespace atolldb::resp {
@@ -37,6 +38,9 @@ class Connection {
   // and has to be disconnected.
   bool push(BytesView message);
   size_t unread_message_bytes() const;
+  // Continues after the node's Tracker has woken this connection. Returns false if an invalidation cannot be
+  // delivered in time, so that the client has to be disconnected.
+  bool wake(std::vector<Asked>& asked);
   // Returns the output in order. The owner reports with set_unwritten() how much of it is still unsent.
   std::vector<Bytes> take_output();
   // `pressed`: all connections together have too much output that waits.
@@ -107,7 +111,9 @@ class Connection {
 
  private:
   size_t input_wanted() const;
-  bool blocked() const { return admission_.is_waiting(pipeline_) || pipeline_.is_blocked(); }
+  bool blocked() const {
+    return admission_.is_waiting(pipeline_) || pipeline_.is_blocked() || caching_.is_waiting();
+  }
   // Begins the commands in `bytes`, and returns their size.
   size_t begin_commands(BytesView bytes, std::vector<Asked>& asked);
   bool try_read_ahead(const Command* command, BytesView input, std::vector<Asked>& asked);
@@ -119,6 +125,7 @@ class Connection {
   Admission admission_;
   Pipeline pipeline_;
   uint64_t commands_ = 0;
+  Caching caching_{node_};
 };
 
 }  // namespace atolldb::resp

@@ -196,7 +196,7 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
   else if (command.has(Command::kBlocks))
     conversation.blocking = {.connection = session_.id, .is_abandoned = ended_ && session_.id != 0};
   if (command.has(Command::kScript)) {
-    conversation.grant = execution_ ? execution_->grant() : grant_of(node_, who);
+    conversation.grant = execution_ ? execution_->grant() : grant_of(node_, who, session_);
     conversation.publishes = !execution_;
   }
   Call call{Words<BytesView>(words), session_, node_, random_, conversation.reply};
@@ -289,10 +289,10 @@ void Pipeline::prepare(Request& request) const {
   request.r = session_.r;
   request.w = session_.w;
   request.needs_quorum = execution_ || (!session_.watched.tokens.empty() && region::is_read(request.op));
+  if (session_.overrides_r) require_quorum_read(request);
   request.deadline_ms = std::max(request.deadline_ms, region::default_deadline_ms(request));
   if (session_.timeout_ms != 0) request.deadline_ms = session_.timeout_ms;
-  request.session = true;
-  request.by_user = true;
+  request.session = request.by_user = true;
   request.on_behind = session_.on_behind;
   const auto is_elsewhere = [this](const region::SeenIn& seen) { return seen.region != node_.region_id; };
   if (std::ranges::any_of(session_.seen, is_elsewhere)) request.seen = session_.seen;

@@ -135,6 +135,10 @@ class Pipeline {
     }
   };
 
+  static void require_quorum_read(Request& request) {
+    request.r = 0;
+    request.needs_quorum |= region::is_read(request.op);
+  }
   bool is_in_transaction() const { return execution_ != nullptr || lone_ != nullptr; }
   void run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                    std::vector<Asked>& asked);

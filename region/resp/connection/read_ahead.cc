@@ -16,6 +16,8 @@ constexpr int kSkippedRunsMax = 63;
 
 // A user with limits must not make the nodes work before its commands have been admitted.
 bool ReadAhead::suits(const Session& session) const {
+  if (session.tracking && (session.tracking->covers_next(session) || session.tracking->excepts_next()))
+    return false;
   if (session.queued || session.subscriber || session.continued || session.r > 1 ||
       !session.watched.tokens.empty() || !node_.shares_reads())
     return false;

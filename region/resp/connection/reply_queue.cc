@@ -4,6 +4,7 @@ namespace atolldb::resp {
 
 void ReplyQueue::append_part(Output&& part) {
   if (!part.empty()) held.pass_if_large(output_);
+  has_passed_part |= !part.empty() && (!held.is_active() || held.has_open_reply_begun());
   next().append(std::move(part));
   recount();
 }

@@ -68,10 +68,11 @@ class ReplyQueue {
   }
 
   HeldReplies held;
-  bool is_muted = false;    // Replies are dropped. This changes only while no command is in flight.
-  bool is_pressed = false;  // All connections together have too much unread output.
-  size_t unwritten = 0;     // The socket has taken so many bytes, and has not sent them yet.
-  size_t early_bytes = 0;   // These bytes of finished replies wait for earlier commands.
+  bool is_muted = false;         // Replies are dropped. This changes only while no command is in flight.
+  bool is_pressed = false;       // All connections together have too much unread output.
+  bool has_passed_part = false;  // A part of a reply has been let out. Caching resets this flag.
+  size_t unwritten = 0;          // The socket has taken so many bytes, and has not sent them yet.
+  size_t early_bytes = 0;        // These bytes of finished replies wait for earlier commands.
 
  private:
   const ConnectionLimits limits_;

@@ -65,7 +65,8 @@ bool gets_notification(const Node& node, const Session& session, const pubsub::M
          map.routes[raw(node.placement.place(key).partition)].owner == 0;
 }
 
-pubsub::Grant grant_of(const Node& node, region::Who who) {
+namespace {
+pubsub::Grant grant_of_user(const Node& node, region::Who who) {
   if (node.access->is_open()) return pubsub::Grant::anywhere();
   const region::User* user = node.access->user_of(who);
   if (user == nullptr) return {};
@@ -78,6 +79,13 @@ pubsub::Grant grant_of(const Node& node, region::Who who) {
   grant.restrict_commands(user->commands);
   return grant;
 }
+}  // namespace
+
+pubsub::Grant grant_of(const Node& node, region::Who who, const Session& session) {
+  pubsub::Grant grant = grant_of_user(node, who);
+  grant.reports_reads = session.tracks_script;
+  return grant;
+}
 
 // Probes whether pub/sub is available. Using a shard channel is cheap, because no patterns are matched.
 std::optional<Failure> why_no_messages(const Node& node) {
@@ -85,7 +93,13 @@ std::optional<Failure> why_no_messages(const Node& node) {
   return subscribers ? std::nullopt : std::optional(Failure(subscribers.error()));
 }
 
-region::Request publish_request(pubsub::Message&& message) {
+region::Request publish_request(pubsub::Message&& message, const Session* session) {
+  if (pubsub::UndeclaredReads::is_notice(message)) {
+    if (session != nullptr && session->tracking)
+      for (std::optional<Bytes>& key : pubsub::UndeclaredReads::keys_in(message))
+        session->tracking->note_untracked_read(std::move(key));
+    return request_of(region::Op::ping, {});
+  }
   if (message.kind == pubsub::Kind::pattern)  // This is a script's notice of a flush (audit/flushes.h).
     return request_for(audit::Report{audit::Kind::flush, std::move(message.payload)});
   region::Request request = request_of(region::Op::publish, message.channel);

@@ -22,11 +22,12 @@ void end_forbidden_subscriptions(Call& call);
 // Returns whether a subscriber of the channel gets this keyspace notification.
 bool gets_notification(const Node& node, const Session& session, const pubsub::Message& message);
 // Where the scripts of this user may publish.
-pubsub::Grant grant_of(const Node& node, region::Who who);
+pubsub::Grant grant_of(const Node& node, region::Who who, const Session& session);
 // The error for a client while pub/sub cannot be used.
 std::optional<Failure> why_no_messages(const Node& node);
 
-region::Request publish_request(pubsub::Message&& message);
+// A script's notice of reads goes to the tracking of `session`, and its request has no effect.
+region::Request publish_request(pubsub::Message&& message, const Session* session = nullptr);
 // The message as a subscriber gets it, except for its first byte (Writer::push_mark). `pattern`: what the
 // subscriber has subscribed to, or nullptr for the channel itself.
 Bytes render_message(const pubsub::Message& message, const Bytes* pattern);

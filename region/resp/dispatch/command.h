@@ -129,6 +129,7 @@ struct Command {
     kShowsSlots = 1ULL << 58,    // gives the client a slot map
     kConfigures = 1ULL << 59,    // stores a setting or a script in the node
     kFormat15 = 1ULL << 60,      // requires that all nodes run version 0.6 or later
+    kTracks = 1ULL << 63,        // turns client-side caching on or off
 
     kNoFlags = 0,
     kRead = kReadOnly | kFast,

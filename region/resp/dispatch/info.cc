@@ -188,6 +188,7 @@ std::string info_text(const Node& node, const region::Response& response, const 
     out.line("evicted_keys", uint64_t{0});
     out.line("keyspace_hits", node.statistics->lookups->hits);
     out.line("keyspace_misses", node.statistics->lookups->misses);
+    out.line("tracking_total_keys", uint64_t{node.tracker->key_count()});
     out.line("pubsub_channels", uint64_t{node.subscriptions->topics()[pubsub::Kind::channel].size()});
     out.line("pubsub_patterns", uint64_t{node.subscriptions->topics()[pubsub::Kind::pattern].size()});
     out.line("pubsubshard_channels", uint64_t{node.subscriptions->topics()[pubsub::Kind::shard].size()});

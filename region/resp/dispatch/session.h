@@ -18,6 +18,7 @@
 #include "region/resp/dispatch/shown_maps.h"
 #include "region/resp/dispatch/statistics.h"
 #include "region/resp/dispatch/subscriber.h"
+#include "region/resp/dispatch/tracking.h"
 #include "region/resp/dispatch/transaction.h"
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/dispatch/written.h"
@@ -68,6 +69,9 @@ struct Session {
   uint8_t regions = 0;  // ATOLL.REGIONS sets this number and its timeout.
   uint32_t regions_timeout_ms = region::kDeadlineDefaultMs;
   std::unique_ptr<Subscriber> subscriber;  // set while the connection has subscriptions
+  std::unique_ptr<Tracking> tracking;      // set once the connection has taken part in client-side caching
+  bool overrides_r = false;    // The client may cache a reply in flight, so reads use the topology's quorum.
+  bool tracks_script = false;  // The scripts of the latest command have to report their undeclared reads.
   // The timestamps that the session has seen in this region and, if it has passed a token, in other regions.
   region::Seen seen;
   bool continued = false;         // true once the client has passed a token; requests then carry `seen`
@@ -133,6 +137,7 @@ struct Node {
     return std::nullopt;
   };
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
+  std::shared_ptr<tracking::Tracker> tracker = std::make_shared<tracking::Tracker>();
   pubsub::Audience audience = [](pubsub::Kind, BytesView) { return Result<int64_t>(0); };
   std::function<std::vector<ClientState>()> clients = [] { return std::vector<ClientState>(); };
   // Closes another connection of clients(), after the commands that it has begun.

@@ -84,7 +84,7 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       plan_(transaction_->commands(), session.database, watched_, node.placement, is_lone),
       replies_(transaction_->commands(), *node.room),
       messages_(transaction_->commands()),
-      grant_(grant_of(node, session.who)),
+      grant_(grant_of(node, session.who, session)),
       rights_(node.access->key_rights(session.who)),
       held_keys_(plan_, node, name_, grant_, rights_) {
   if (!adopt(first_steps(plan_, grouping, node))) messages_.take();
@@ -281,7 +281,7 @@ void Execution::skip_steps() {
 
 // Publishes the queued messages. Only PUBLISH reports a failure, because a script already has its reply.
 Routine Execution::publish_messages(Conversation& c) {
-  TransactionMessages::Batch batch = messages_.take();
+  TransactionMessages::Batch batch = messages_.take(c.session);
   std::vector<region::Response> responses = co_await c.ask_all(std::move(batch.requests));
   for (const auto& [command, request] : batch.commands) {
     node_.statistics->begin(transaction_->commands()[command].command->number);

@@ -31,7 +31,7 @@ std::vector<uint32_t> TransactionMessages::drop_commands() {
   return dropped;
 }
 
-TransactionMessages::Batch TransactionMessages::take() {
+TransactionMessages::Batch TransactionMessages::take(const Session* session) {
   Batch batch;
   for (auto& [command, messages] : waiting_) {
     if (messages.empty()) {
@@ -39,7 +39,8 @@ TransactionMessages::Batch TransactionMessages::take() {
       batch.commands.emplace_back(command, batch.requests.size());
       messages.push_back({kind_of(*queued.command), queued.words[1], queued.words[2]});
     }
-    for (pubsub::Message& message : messages) batch.requests.push_back(publish_request(std::move(message)));
+    for (pubsub::Message& message : messages)
+      batch.requests.push_back(publish_request(std::move(message), session));
   }
   waiting_.clear();
   return batch;

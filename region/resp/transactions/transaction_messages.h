@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/session.h"
 #include "region/services/pubsub/topics.h"
 
 namespace atolldb::resp {
@@ -29,7 +30,7 @@ class TransactionMessages {
     std::vector<region::Request> requests;
     std::vector<std::pair<uint32_t, size_t>> commands;  // each PUBLISH command, and the index of its request
   };
-  Batch take();
+  Batch take(const Session* session = nullptr);
 
  private:
   const std::vector<QueuedCommand>& commands_;

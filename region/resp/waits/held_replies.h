@@ -24,6 +24,7 @@ class HeldReplies {
   bool is_full() const { return held_.size() >= kRepliesMax; }
   size_t bytes() const { return bytes_; }
   size_t open_bytes() const { return open_.reply.size(); }
+  bool has_open_reply_begun() const { return open_.has_begun; }
 
   // Prepares for a command that may write. Returns its error reply if the command must not run.
   std::optional<Failure> admit_write(const Command& command, const std::vector<BytesView>& words,

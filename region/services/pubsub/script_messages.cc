@@ -30,6 +30,7 @@ Grant Grant::anywhere() {
 
 Grant Grant::of(const region::Request& request) {
   Grant grant;
+  grant.reports_reads = region::arg::ReportsReads::of(request);
   grant.is_anywhere_ = region::arg::PublishesAnywhere::of(request);
   const std::span<const Bytes> args = without_sender(request);
   if (arguments_of(request).size() != args.size()) grant.list_ = args.back();
@@ -37,6 +38,7 @@ Grant Grant::of(const region::Request& request) {
 }
 
 void Grant::add_to(region::Request& request) const {
+  region::arg::ReportsReads::set(request, reports_reads);
   region::arg::PublishesAnywhere::set(request, is_anywhere_);
   region::arg::PublishesWhereListed::set(request, !list_.empty());
   if (!list_.empty()) request.args.push_back(list_);
@@ -68,6 +70,29 @@ bool Grant::allows(BytesView channel) const {
     if (reader.ok() && (is_prefix ? channel.starts_with(text) : channel == text)) return true;
   }
   return is_anywhere_;
+}
+
+UndeclaredReads::UndeclaredReads(const region::Request& script) {
+  if (!region::uses_group(script)) known_.insert(script.key.bytes());
+  for (const region::DeclaredKey& declared : region::declared_keys_of(script))
+    known_.emplace(declared.key.bytes());
+}
+
+void UndeclaredReads::note(BytesView key) {
+  if (list_.size() <= kListBytesMax && known_.emplace(key).second) crdt::Writer(list_).bin(key);
+}
+
+void UndeclaredReads::add_notice_to(std::vector<Message>& messages) const {
+  if (!list_.empty())
+    messages.push_back({Kind::pattern, "reads", list_.size() > kListBytesMax ? Bytes() : list_});
+}
+
+std::vector<std::optional<Bytes>> UndeclaredReads::keys_in(const Message& notice) {
+  std::vector<std::optional<Bytes>> keys;
+  crdt::Reader reader(notice.payload);
+  while (reader.ok() && !reader.at_end()) keys.emplace_back(reader.bin());
+  if (keys.empty() || !reader.ok()) keys.emplace_back();
+  return keys;
 }
 
 std::span<const Bytes> arguments_of(const region::Request& request) {

@@ -6,6 +6,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
+#include <set>
 #include <span>
 #include <vector>
 
@@ -34,8 +36,31 @@ class Grant {
   void restrict_commands(BytesView rules);
   static BytesView command_rules_of(const region::Request& request);
 
+  bool reports_reads = false;  // The script also sends the notice of UndeclaredReads.
+
  private:
   bool is_anywhere_ = false;
+  Bytes list_;
+};
+
+// Collects the keys that a script reads without having declared them. The client's node cannot track these
+// keys in advance, so it invalidates them after the script's reply (rule 86).
+class UndeclaredReads {
+ public:
+  explicit UndeclaredReads(const region::Request& script);
+
+  void note(BytesView key);
+  void add_notice_to(std::vector<Message>& messages) const;
+  static bool is_notice(const Message& message) {
+    return message.kind == Kind::pattern && !message.channel.empty();
+  }
+  // An element without a value stands for all keys.
+  static std::vector<std::optional<Bytes>> keys_in(const Message& notice);
+
+ private:
+  static constexpr size_t kListBytesMax = 64U << 10;
+
+  std::set<Bytes, std::less<>> known_;
   Bytes list_;
 };
 

@@ -28,7 +28,7 @@ inline constexpr size_t kPayloadBytesMax = 16U << 20;
 inline constexpr size_t kEntryBytes = 128;
 
 struct Message {
-  Kind kind = Kind::channel;  // Only a script's notice of a flush has Kind::pattern.
+  Kind kind = Kind::channel;  // Only a script's notices of a flush and of reads have Kind::pattern.
   Bytes channel, payload;
   std::optional<NodeNumber> notifier = {};  // For a keyspace notification, this node coordinates the key.
   void fields(auto& io) { io(kind, channel, payload); }
