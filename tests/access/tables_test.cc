@@ -193,7 +193,8 @@ std::vector<Bytes> words_of(const resp::Command& command, const Bytes& key) {
 }
 
 Does what(const resp::Command& command) {
-  static const std::set<std::string> kGreetings{"auth", "quit", "reset"}, kOfAllKeys{"flushall", "flushdb"};
+  static const std::set<std::string> kGreetings{"auth", "quit", "reset"},
+      kOfAllKeys{"flushall", "flushdb", "monitor"};
   if (kGreetings.contains(command.name)) return Does::greet;
   if (kOfAllKeys.contains(command.name)) return Does::all;
   if (command.name == std::string_view("slowlog")) return Does::ask_node;

@@ -17,7 +17,7 @@ std::vector<Bytes> first_words(BytesView output) {
 TEST_CASE("RESP connection: what Redis has and a node does not, and its own limits, do not begin with ERR",
           "[resp]") {
   Fixture f;
-  for (const char* name : {"FCALL", "MIGRATE", "PFDEBUG", "MONITOR", "SWAPDB"}) f.send({name, "a", "b"});
+  for (const char* name : {"FCALL", "MIGRATE", "PFDEBUG", "SWAPDB"}) f.send({name, "a", "b"});
   f.send({"EVAL", "return 1", "2", "a", "b"});
   f.send({"CLIENT", "PAUSE"}), f.send({"OBJECT", "IDLETIME", "a"}), f.send({"CONFIG", "REWRITE"});
   for (const Bytes& word : first_words(f.output())) CHECK(word == "-NOTOFFERED");

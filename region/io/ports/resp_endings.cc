@@ -28,7 +28,8 @@ constexpr Duration kLargePipelineGapMax = Duration::millis(500);
 // and gone. Its connection is ended if its next command would have to wait longer than this.
 constexpr Duration kSlowedAfterEndMax = Duration::seconds(2);
 
-bool listens_silently(const resp::Session& session) {
+bool listens_silently(const resp::Session& session, const resp::Node& node) {
+  if (node.monitors.contains(session.endpoint.handle)) return true;
   return session.tracking && (session.tracking->is_on() || session.tracking->cache.is_target);
 }
 
@@ -97,6 +98,7 @@ void RespServer::close(Peer& peer) {
   input_.count(peer, 0);
   output_bytes_ -= peer.output_bytes;
   node_.room->set_unread(output_bytes_);
+  node_.monitors.erase(peer.name.packed());
   peers_.remove(peer.name.number);
 }
 
@@ -136,7 +138,7 @@ void RespServer::look_after(Peer& peer) {
     if (peer.paused && peer.readable_bytes() > 0) return;  // The server is the one that is not reading.
     end(peer, "the rest of a command did not come for " + seconds_of(limits_.half_sent_max) + " s");
   } else if (!peer.connection.has_output() && peer.connection.idle() &&
-             !listens_silently(peer.connection.session()) && now_ - peer.heard > limits_.idle_max) {
+             !listens_silently(peer.connection.session(), node_) && now_ - peer.heard > limits_.idle_max) {
     leave(peer);
   }
 }

@@ -239,6 +239,7 @@ void RespServer::reply(const node::ClientId& to, Response&& response) {
 void RespServer::flush(Instant now) {
   set_now(now);
   while (node_.tracker->has_woken()) wake_caches();
+  if (!node_.monitors.empty()) feed_monitors();
   while (!to_write_.empty()) write();  // Sending frees room, so more commands may run and reply.
   turns_.begin_round(peers_, now_);
   input_.resume(peers_, now_, [this](Peer& peer) {

@@ -172,6 +172,7 @@ class RespServer {
   // -- resp_subscribers.cc
   void push(Peer& peer, BytesView message);
   void wake_caches();
+  void feed_monitors();
   void bound_unread_messages();
   void dismiss_forbidden_subscribers();
   void disconnect_subscriber(Peer& peer, const char* why);

@@ -70,6 +70,23 @@ void RespServer::wake_caches() {
   }
 }
 
+void RespServer::feed_monitors() {
+  for (auto next = node_.monitors.begin(); next != node_.monitors.end();) {
+    const auto at = next++;
+    Peer& peer = *peers_.find(Name::unpack(at->first));
+    if (peer.connection.closing() || peer.has_ended) {
+      node_.monitors.erase(at);
+    } else if (!node_.access->may(peer.connection.session().who, Need::all_read)) {
+      disconnect_subscriber(peer, "its user has lost the permission for MONITOR");
+    } else if (!at->second.lines.empty()) {
+      if (peer.unwritten == 0) peer.wrote = now_;
+      peer.connection.show(at->second)
+          ? took(peer)
+          : disconnect_subscriber(peer, "it has too many unread lines of MONITOR");
+    }
+  }
+}
+
 // Writes to the sockets. While the total is still above the limit, the slowest subscriber is disconnected.
 void RespServer::bound_unread_messages() {
   pushed_bytes_ = 0;

@@ -1,4 +1,4 @@
-// CLIENT sets and shows a connection's attributes.
+// CLIENT sets and shows a connection's attributes, and MONITOR shows the commands of all connections.
 
 #include <algorithm>
 #include <map>
@@ -61,8 +61,9 @@ std::string describe(const Call& call, const ClientState& client) {
     out += (out.empty() ? "" : " ") + std::string(name) + "=" + value;
   };
   const Duration age = call.node.statistics->now() - session.since;
-  const std::string flags =
-      std::string(session.subscriber ? "P" : "") + (session.queued ? "x" : "") + tracking_flags_of(session);
+  const std::string flags = std::string(call.node.monitors.contains(session.endpoint.handle) ? "O" : "") +
+                            (session.subscriber ? "P" : "") + (session.queued ? "x" : "") +
+                            tracking_flags_of(session);
   field("id", std::to_string(session.id));
   field("addr", session.endpoint.peer);
   field("laddr", session.endpoint.local);
@@ -216,6 +217,19 @@ void unblock(Call& call) {
   call.ask(request_to_end_wait(static_cast<uint64_t>(*connection), how), render_found);
 }
 
+void begin_monitoring(Call& call) {
+  if (!call.node.access->may(call.session.who, region::Need::all_read))
+    return call.reply.error(
+        Failure(ErrorCode::no_permission, "this user has no permissions to run the 'monitor' command"));
+  Monitors& monitors = call.node.monitors;
+  if (monitors.size() == Monitor::kCountMax && !monitors.contains(call.session.endpoint.handle))
+    return call.reply.error(Failure(
+        ErrorCode::busy,
+        "this node already has " + std::to_string(Monitor::kCountMax) + " monitors; close one of them"));
+  monitors[call.session.endpoint.handle].session = &call.session;
+  call.reply.ok();
+}
+
 constexpr Subcommand kSubcommands[] = {
     {"id", 2, "", id},
     {"getname", 2, "", get_name},
@@ -239,6 +253,8 @@ constexpr Subcommand kSubcommands[] = {
 constexpr Command kClientCommands[] = {
     {"client", -2, kOnConnection, kKeyless, "connection", "Names the connection, or describes connections.",
      run_subcommand, nullptr, kSubcommands},
+    {"monitor", 1, kAdmin | kOnConnection, kKeyless, "server", "Shows the commands that this node receives.",
+     begin_monitoring},
 };
 
 }  // namespace

@@ -31,6 +31,7 @@ void reset(Call& call) {
   call.session.queued.reset();
   call.session.watched = {};
   call.session.subscriber.reset();
+  call.node.monitors.erase(call.session.endpoint.handle);
   if (call.session.tracking) call.session.tracking->turn_off();
   call.session.name.clear();
   call.session.replies = Replies::on;

@@ -14,7 +14,6 @@ struct NotOffered {
 constexpr NotOffered kNotOffered[] = {
     {"restore-asking migrate ", "a node does not connect to other servers; use DUMP and RESTORE"},
     {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key"},
-    {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
     {"debug lolwut pfdebug pfselftest ", "these commands are specific to redis-server"},
     {"bgrewriteaof bgsave save lastsave shutdown sync psync replconf replicaof slaveof failover ",
@@ -49,8 +48,7 @@ constexpr std::pair<BytesView, BytesView> kProbes[] = {
 
 // A command with the flag kAdmin has every use but kMovesData, and needs no entry.
 constexpr std::pair<BytesView, int> kCommandUses[] = {
-    {"bgrewriteaof bgsave debug failover module monitor psync replicaof save shutdown slaveof sync ",
-     kServesTools},
+    {"bgrewriteaof bgsave debug failover module psync replicaof save shutdown slaveof sync ", kServesTools},
     {"cluster latency ", kServesTools},
     {"migrate ", kMovesData},
     {"restore-asking swapdb ", kMovesData},

@@ -170,6 +170,7 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
       return reject(*error);
   session.is_default |=
       !node_.access->is_open() && session.who == region::Who{} && !is_for_anybody(*command, words);
+  if (!node_.monitors.empty()) show_to_monitors(node_, session, *command, words);
   pipeline.begin(*command, words, asked);
 }
 

@@ -188,6 +188,15 @@ bool Connection::push(BytesView message) {
          pipeline_.replies().push(message, pipeline_.session(), holds_messages());
 }
 
+bool Connection::show(Monitor& monitor) {
+  ReplyQueue& replies = pipeline_.replies();
+  if (monitor.lines.size() + replies.readable_bytes() > Monitor::kBytesMax) return false;
+  if (pipeline_.has_work()) return true;
+  replies.output().append(std::exchange(monitor.lines, {}));
+  replies.recount();
+  return true;
+}
+
 size_t Connection::unread_message_bytes() const {
   return session().subscriber ? session().subscriber->unread_bytes(pipeline_.replies().readable_bytes()) : 0;
 }

@@ -15,6 +15,7 @@
 #include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
+#include "region/resp/dispatch/monitors.h"
 #include "region/resp/dispatch/shown_maps.h"
 #include "region/resp/dispatch/statistics.h"
 #include "region/resp/dispatch/subscriber.h"
@@ -138,6 +139,7 @@ struct Node {
   };
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   std::shared_ptr<tracking::Tracker> tracker = std::make_shared<tracking::Tracker>();
+  mutable Monitors monitors;  // Every command tests this member, so it does not lie behind a pointer.
   pubsub::Audience audience = [](pubsub::Kind, BytesView) { return Result<int64_t>(0); };
   std::function<std::vector<ClientState>()> clients = [] { return std::vector<ClientState>(); };
   // Closes another connection of clients(), after the commands that it has begun.
