@@ -132,7 +132,7 @@ class ChangeWalk {
     return true;
   }
 
-  bool report(const ChangedKey& changed, const Dot& dot) {
+  bool report(const KeyOfChange& changed, const Dot& dot) {
     if (!selects(changed.key)) return true;
     const Bytes prefix = crdt::key_prefix(data_.place_of(changed.key), changed.key);
     const uint64_t hash = crdt::hash_of(prefix, {}).low;
@@ -166,7 +166,7 @@ class ChangeWalk {
     return true;
   }
 
-  bool needs_whole(const crdt::KeyState& key, const ChangedKey& changed,
+  bool needs_whole(const crdt::KeyState& key, const KeyOfChange& changed,
                    const std::vector<crdt::RowName>& rows, const Dot& dot) const {
     const crdt::Type form = crdt::dumped_type(key);
     const auto is_of_other_type = [&](const crdt::RowName& row) { return type_of(row.tag) != form; };

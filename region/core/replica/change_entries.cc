@@ -99,7 +99,7 @@ crdt::RowName unpack_row(BytesView bytes) {
   return row;
 }
 
-std::vector<crdt::RowName> ChangedKey::rows() const {
+std::vector<crdt::RowName> KeyOfChange::rows() const {
   std::vector<crdt::RowName> out;
   for (BytesView rest = packed_rows; rest.size() >= kPackedRowBytes; rest.remove_prefix(kPackedRowBytes))
     out.push_back(unpack_row(rest));
@@ -138,7 +138,7 @@ const ChangeEntry* ChangeEntries::next() {
   if (reader_.is_array()) in(entry_.dot.actor);
   entry_.dot.counter = reader_.uint(kDotCounterMax);
   entry_.keys.assign(reader_.uint(reader_.rest().size()), {});
-  for (ChangedKey& changed : entry_.keys) {
+  for (KeyOfChange& changed : entry_.keys) {
     in(changed.key, changed.whole_from_ms);
     if (changed.whole_from_ms != 0) in(changed.packed_rows);
   }

@@ -13,7 +13,7 @@ namespace atolldb::region {
 inline constexpr size_t kNamedRowsMax = 5'000;
 
 // Describes the changes that an update has made to one key. The views borrow from the block.
-struct ChangedKey {
+struct KeyOfChange {
   KeyView key;
   // From this time on, the key has to be reported whole, because expiry may have made a reader's copy differ
   // in other rows. The time is 0 for strings and clears, and kNever if no TTL is involved.
@@ -24,7 +24,7 @@ struct ChangedKey {
 
 struct ChangeEntry {
   Dot dot;
-  std::vector<ChangedKey> keys;
+  std::vector<KeyOfChange> keys;
   std::optional<crdt::Fold> fold;
 };
 
