@@ -7,6 +7,7 @@
 #include "crdt/bits/bitmap.h"
 #include "crdt/deltas/extent_items.h"
 #include "region/request/arguments.h"
+#include "region/request/refusals.h"
 #include "region/request/request_backup.h"
 #include "region/resp/dispatch/commands.h"
 
