@@ -28,7 +28,7 @@ def split(commands):
 def forms_of(write):
     yield "alone", split(write)
     yield "in a transaction", split("MULTI;" + write + "; TYPE k; EXEC")
-    if not write.startswith(("SMOVE", "SUNIONSTORE", "ZUNIONSTORE", "LTRIM")):
+    if not write.startswith(("SMOVE", "SUNIONSTORE", "ZUNIONSTORE")):
         script = " ".join("redis.call({})".format(", ".join(map(repr, words))) for words in split(write))
         yield "in a script", [["EVAL", script, 1, "k"]]
 

@@ -271,7 +271,7 @@ Result<Mutation> trim(Replica& replica, const Writing& by, const Range& kept) {
       update.remove_from(End::left, span.first);
       update.remove_from(End::right, length - span.first - span.size);
     }
-    return Mutation{.count = static_cast<int64_t>(length - span.size), .is_change = length > 0};
+    return Mutation{.count = static_cast<int64_t>(length - span.size), .is_change = span.size < length};
   });
 }
 
