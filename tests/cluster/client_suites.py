@@ -24,6 +24,8 @@ FILES = [f"tests/test_{name}.py" for name in ("commands", "pipeline", "scripting
 # These tests connect to fixed ports, whichever URL they are given.
 OTHER_SERVERS = {"test_client_setinfo", "test_client_setinfo_with_driver_info", "test_sync", "test_psync",
                  "test_channel_subscribe"}
+# These tests deadlock by themselves if their main thread is not scheduled within 10 ms.
+RACING = {"test_reconnect_socket_error[listen]", "test_reconnect_disconnect[listen]"}
 
 
 class Results:
@@ -34,7 +36,9 @@ class Results:
         self.failures: dict[str, str] = {}
 
     def pytest_collection_modifyitems(self, items: list[Any]) -> None:
-        items[:] = [item for item in items if item.originalname not in OTHER_SERVERS]
+        items[:] = [item for item in items if item.originalname not in OTHER_SERVERS and item.name not in RACING]
+        for item in items:  # The other method ends the process, which would leave the cluster running.
+            item.add_marker(importlib.import_module("pytest").mark.timeout(60, method="signal"), append=False)
 
     def pytest_runtest_logreport(self, report: Any) -> None:
         tracemalloc.stop()  # The suite traces all allocations, which makes it several times slower.

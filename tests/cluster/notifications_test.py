@@ -14,7 +14,7 @@ SETTING = "notify-keyspace-events"
 MANY = " ".join(map(str, range(5000)))
 LIKE_REDIS = f"""
     SET s 1; SET s 2; SET s 3 NX; INCR s; INCR c; INCR c; SET s 4 EX 900; SET s 5 KEEPTTL; EXPIRE s 990; PERSIST s;
-    PERSIST s; GETEX s EX 900; SET s 6; GETDEL s; DEL s; EXPIRE c 900; INCR c; EXPIRE c -1;
+    PERSIST s; GETEX s EX 900; SET s 6; GETDEL s; DEL s; EXPIRE c 900; INCR c; DEL c;
     SADD a x y; SADD a x; SREM a z; EXPIRE a 900; SADD a z; SREM a x; SREM a y z; SADD a x; SET a 1; DEL a;
     HSET h f 1 g 2; HSET h f 1; HINCRBY h f 1; HSETNX h f 1; HDEL h f; HDEL h g; HINCRBY h f 1; DEL h;
     ZADD z 1 a 2 b; ZADD z 1 a; ZADD z 3 a; ZINCRBY z 1 a; ZREM z a; ZREM z b;
@@ -32,6 +32,7 @@ UNLIKE_REDIS = {
     "ZADD z 1 a": "z:zadd", "ZPOPMIN z": "z:zrem z:del", "RPUSH l a b": "l:rpush", "LTRIM l 0 0": "l:rpop",
     "EVAL redis.call('lpop','l') 1 l": "l:lrem l:del",
     "XADD x 1 f v": "x:xadd", "XTRIM x MAXLEN 0": "x:xdel", "XSETID x 9": "",
+    "EXPIRE s -1": "s:del",  # Redis has this name too, whereas Valkey says "expired".
 }
 
 
