@@ -27,6 +27,7 @@ ARGUMENTS = {"SETNAME": ["me"], "SETINFO": ["LIB-NAME", "me"], "NO-EVICT": ["off
              "GET": ["port"], "ENCODING": ["key"], "GETKEYS": ["GET", "key"], "LOAD": ["return"], "EXISTS": ["0"],
              "UNBLOCK": ["0"], "GETKEYSANDFLAGS": ["GET", "key"], "REPLY": ["ON"], "USAGE": ["key"],
              "CLIENT KILL": ["TYPE", "pubsub"], "CONFIG SET": ["notify-keyspace-events", "Ex"],
+             "TRACKING": ["OFF"], "CACHING": ["YES"],
              "GETUSER": ["default"], "DRYRUN": ["default", "GET", "key"], "SETUSER": ["app"], "DELUSER": ["app"]}
 
 
@@ -122,6 +123,7 @@ class RedisTableTest(ClusterTest):
                 answer = self.ask(container, subcommand, *arguments)
                 failed = answer.startswith("-") and not answer.startswith("-NOTBUSY")  # what SCRIPT KILL always finds
                 failed = failed and "has no users yet" not in answer  # kept_users_test.py changes users.
+                failed = failed and not answer.startswith("-ERR CLIENT CACHING")  # It needs tracking to be on.
                 self.assertEqual(failed, subcommand not in named, container + " " + subcommand + answer)
                 if subcommand not in named:
                     refused.add((container, subcommand))
