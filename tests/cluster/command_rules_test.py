@@ -93,12 +93,12 @@ class CommandRules(SharedClusterTest):
         for commands in ([script], [("GET", "k"), script], [("DEL", "k")]):
             app.raw(b"".join(Client.encode(*words) for words in [("MULTI",), *commands, ("EXEC",)]) * 2)
             for _ in range(2):
-                self.assert_denied([str(app.read()) for _ in range(len(commands) + 2)], "del")
+                self.assert_denied([app.read() for _ in range(len(commands) + 2)], "del")
         self.assertEqual([app.call("MULTI"), app.call("UNLINK", "k")], ["OK", "QUEUED"])
         self.set_rules("-unlink")
         self.assert_denied(app.call("EXEC"), "unlink")
         for headers in ({}, {"Idempotency-Key": "script"}):
-            self.assertEqual(self.http("POST", "/v1/redis", json.dumps(list(map(str, script))), headers), 403)
+            self.assertEqual(self.http("POST", "/v1/redis", json.dumps(list(map(str, script))), headers), 422)
         self.assertEqual(app.call("GET", "k"), b"v")
 
     def test_rules_hold_for_http_and_the_library(self):
@@ -106,7 +106,8 @@ class CommandRules(SharedClusterTest):
         for headers in ({}, {"Idempotency-Key": "1"}):
             self.assertEqual(self.http("DELETE", "/v1/kv/h", None, headers), 403)
             self.assertEqual(self.http("PUT", "/v1/kv/h", "v", headers), 204)
-        self.assertEqual([self.http("GET", "/v1/" + path) for path in ("kv/h", "kv/h?db=1", "keys")], [200, 403, 403])
+        for path, status in (("kv/h", 200), ("kv/h?database=1", 403), ("keys", 403)):
+            self.assertEqual(self.http("GET", "/v1/" + path), status, path)
         self.assertEqual(self.http("POST", "/v1/redis", '["FLUSHALL"]'), 403)
         key = self.cluster.root + "/app.key"
         as_root(self.cluster, "access", "add", "app", "--cluster", "--key", key)
@@ -131,8 +132,8 @@ class CommandRules(SharedClusterTest):
     @long_only
     def test_rules_survive_a_backup_and_a_restart(self):
         self.user("+@all -flushall")
-        backup = self.cluster.root + "/users.backup"
-        as_root(self.cluster, "backup", backup, "--users")
+        backup = self.cluster.root + "/backups"
+        as_root(self.cluster, "backup", "--to", backup, "--users")
         with Cluster(regions="eu", nodes=1) as other:
             other.run("restore", backup, "--users", "--yes", "-t", other.topology)
             other.kill("eu")

@@ -113,9 +113,10 @@ class Libraries(SentinelTest):
             since = time.time()
             for counter in counters.values():
                 self.served_after(counter, since)
-            self.cluster.kill(node)
             killed = time.time()
-            seconds = {name: round(self.served_after(one, killed) - killed, 2) for name, one in counters.items()}
+            self.cluster.kill(node)
+            dead = time.time()
+            seconds = {name: round(self.served_after(one, dead) - killed, 2) for name, one in counters.items()}
             print(f"seconds until served after killing {node}: {seconds}", flush=True)
             outages += seconds.values()
             self.cluster.start(node)

@@ -15,10 +15,10 @@ namespace {
 
 // The handlers of these commands require a permission besides the rules, which ACL DRYRUN has to predict.
 constexpr std::pair<BytesView, region::Need> kFurtherNeeds[] = {
-    {"client|kill", region::Need::operate},      {"client|unblock", region::Need::all_write},
-    {"config|resetstat", region::Need::operate}, {"script|flush", region::Need::any_write},
-    {"slowlog|get", region::Need::status},       {"slowlog|len", region::Need::status},
-    {"slowlog|reset", region::Need::operate}};
+    {"client|kill", region::Need::operate},    {"client|unblock", region::Need::all_write},
+    {"monitor", region::Need::all_read},       {"config|resetstat", region::Need::operate},
+    {"script|flush", region::Need::any_write}, {"slowlog|get", region::Need::status},
+    {"slowlog|len", region::Need::status},     {"slowlog|reset", region::Need::operate}};
 
 bool has_further_permission(const region::Access& access, Action action) {
   for (const auto& [name, need] : kFurtherNeeds)
