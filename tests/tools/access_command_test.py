@@ -340,7 +340,7 @@ class Import(Access):
         for rules, kept in (("-@all  +SET", "-@all +set"), ("+@all", None), ("+@all -keys", "+@all -keys")):
             self.done("add", "app", "--commands", rules)
             self.assertEqual(self.users()["app"].get("commands"), kept)
-        for rules in ("", "-keys", "+@all -kyes", "+@all -client|lst"):
+        for rules in (" ", "-keys", "+@all -kyes", "+@all -client|lst"):
             self.assertIn("found --commands", self.refused("add", "app", "--commands", rules))
         self.assertEqual(self.users()["app"]["secrets"], ["password"])
 
