@@ -128,7 +128,7 @@ void set_many(World& world, int first, int count, size_t bytes, Duration between
 
 }  // namespace
 
-TEST_CASE("streams: a region's memtables are full for moments, it is behind no longer than its disk takes",
+TEST_CASE("streams: a region's checkpoints lag for moments, it is behind no longer than its disk takes",
           "[region]") {
   World world(with_little_room());
   start(world);
@@ -140,7 +140,7 @@ TEST_CASE("streams: a region's memtables are full for moments, it is behind no l
     set_many(world, i, 100, 500, Duration::micros(200));
     lacked_room = lacked_room || !status_of(world, slow)["has_room"].get<bool>();
   }
-  CHECK(lacked_room);
+  CHECK_FALSE(lacked_room);  // The streams leave room for local clients (rule 81).
   const Instant ended = world.now();
   require_converged(world);
   const int64_t took_ms = (world.now() - ended).ns / 1'000'000;
