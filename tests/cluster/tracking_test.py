@@ -109,6 +109,8 @@ class Exact(ClusterTest):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(regions="eu", nodes=3, partitions=4))
+        wait_until("the first handovers, which invalidate keys, have ended",
+                   lambda: sorted(one["epochs_held"] for one in cls.cluster.statuses().values()) == [1, 1, 2])
 
     def client(self, node="eu-1"):
         return self.enterContext(Client(self.cluster.port(node)))

@@ -79,6 +79,19 @@ TEST_CASE("caching: polls get no reply, the keys are invalidated and later reads
   CHECK(f.output() == Bytes("$1\r\nv\r\n") + kInvalidatesK);
 }
 
+TEST_CASE("caching: a read comes with the handshake, only its invalidation is repeated", "[resp]") {
+  CachingFixture f("\nGET k");
+  f.poll();
+  f.answer_value(f.next(), "v");
+  for (const char* repeated : {kInvalidatesK, ""}) {
+    f.poll({{"k"}});
+    CHECK(f.output().ends_with(kInvalidatesK));
+    f.pass(Duration::millis(600));
+    CHECK(f.output() == repeated);
+    f.cache_k();
+  }
+}
+
 TEST_CASE("caching: the client writes a cached key, the reply comes with the invalidation", "[resp]") {
   CachingFixture f;
   f.cache_k();

@@ -12,6 +12,10 @@ namespace {
 // With Tracker::kLease, these two delays stay below the five seconds for which a value may be outdated.
 constexpr Duration kInvalidationHeldMax = Duration::millis(250), kReplyStalledMax = Duration::seconds(1);
 constexpr size_t kOwnWritesKept = 1'024;
+constexpr Duration kInvalidationRepeatedAfter = Duration::millis(500);
+constexpr size_t kRepeatBytesMax = 128U << 10, kRepeatBytes = 64;
+constexpr uint64_t kFragileCommands =
+    512;  // So many commands may be on their way when a client drops all keys.
 
 bool is_inside_reply(const Pipeline& pipeline) {
   return pipeline.replies().has_passed_part &&
@@ -109,6 +113,7 @@ void Caching::deliver(Pipeline& pipeline) {
     rights_ = {node_.access, session.who};
   }
   if (!cache.pending.empty()) pass_on_pending(pipeline);
+  if (!repeats_.empty()) pass_on_repeats(session);
   if (!cache.ready.empty() || has_lost_target_) write_ready(pipeline);
 }
 
@@ -136,7 +141,38 @@ void Caching::pass_on_pending(Pipeline& pipeline) {
     has_lost_target_ = session.protocol == Protocol::resp3;
   }
   pending.sent_early = pending.items.size();
-  if (!needs_idle_) state.tracker->clear(pending);
+  if (needs_idle_) return;
+  for (const tracking::Invalidation& one : pending.items) repeat_if_fragile(one, state);
+  state.tracker->clear(pending);
+}
+
+// When node-redis 5 clears its cache, as it does for each new connection, it forgets the keys of its reads in
+// flight. It then misses an invalidation that arrives together with such a reply, and keeps the value for
+// ever.
+void Caching::repeat_if_fragile(const tracking::Invalidation& invalidation, const Tracking& state) {
+  if (state.settings.mode != Tracking::Mode::every_read || state.settings.no_loop ||
+      (invalidation.key && invalidation.read > last_fragile_))
+    return;
+  if (!invalidation.key) last_fragile_ = state.commands() + kFragileCommands;
+  const Instant due = node_.statistics->now() + kInvalidationRepeatedAfter;
+  repeats_.emplace_back(due, invalidation.key);
+  repeat_bytes_ += kRepeatBytes + (invalidation.key ? invalidation.key->size() : 0);
+  if (repeat_bytes_ <= kRepeatBytesMax) return;
+  // The client drops all keys at the first and the last of these times instead.
+  repeats_ = {{repeats_.front().first, std::nullopt}, {due, std::nullopt}};
+  repeat_bytes_ = 2 * kRepeatBytes;
+}
+
+void Caching::pass_on_repeats(const Session& session) {
+  const Tracking& state = *session.tracking;
+  for (; !repeats_.empty(); repeats_.pop_front()) {
+    const auto& [due, key] = repeats_.front();
+    if (node_.statistics->now() < due) return state.tracker->wake_soon(state.cache);
+    repeat_bytes_ -= kRepeatBytes + (key ? key->size() : 0);
+    if (!key) last_fragile_ = state.commands() + kFragileCommands;
+    if (tracking::Cache* target = state.target(); target != nullptr && state.is_on())
+      pass_on({key}, session, *target);
+  }
 }
 
 // An invalidation ends the key's tracking, so NOLOOP omits it only if the key was not read after the write.

@@ -8,6 +8,7 @@
 //   invalidation is also written before the reply, because the client may have cached an earlier read.
 // - No invalidation is written inside a reply.
 
+#include <list>
 #include <map>
 
 #include "region/resp/connection/pipeline.h"
@@ -29,6 +30,10 @@ class Caching {
   bool await_earlier(const Command* command, const std::vector<BytesView>& words, Pipeline& pipeline,
                      const std::vector<Asked>& asked);
   void begin(const Command* command, Pipeline& pipeline);
+  // Further input arrives after all earlier commands have begun.
+  void note_new_input(const Tracking& state) {
+    if (last_fragile_ == UINT64_MAX) last_fragile_ = state.commands();
+  }
   // Takes the requests of the commands that have just begun out of `asked`, if they need a registration.
   void hold_requests(const Pipeline& pipeline, std::vector<Asked>& asked);
   bool holds_requests() const { return holds_requests_; }
@@ -47,6 +52,8 @@ class Caching {
   bool reads_stale_data(const Session& session) const;
   void pass_on_pending(Pipeline& pipeline);
   void pass_on(const tracking::Invalidation& invalidation, const Session& session, tracking::Cache& target);
+  void repeat_if_fragile(const tracking::Invalidation& invalidation, const Tracking& state);
+  void pass_on_repeats(const Session& session);
   void write_ready(Pipeline& pipeline);
   void write_message(const Session& session, Writer out) const;
 
@@ -62,6 +69,10 @@ class Caching {
   std::map<uint64_t, uint64_t> own_writes_, older_own_writes_;
   std::pair<std::shared_ptr<const region::Access>, region::Who> rights_;
   bool has_new_rights_ = false;  // A client with prefixes may have cached keys that it may no longer read.
+  // The client may have cleared its cache while the commands up to this number were in flight.
+  uint64_t last_fragile_ = UINT64_MAX;
+  std::list<std::pair<Instant, std::optional<Bytes>>> repeats_;
+  size_t repeat_bytes_ = 0;
   Instant pending_since_ = Instant::never(), stalled_since_ = Instant::never();
   bool is_waiting_ = false, holds_requests_ = false;
   bool needs_idle_ = false;  // Invalidations wait until the pipeline is idle.

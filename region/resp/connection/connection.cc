@@ -53,6 +53,7 @@ void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
   if (closing()) return;
   const bool follows_buffered = !input_.buffered().empty();
   pipeline_.note_input(bytes.size(), follows_buffered);
+  if (session().tracking && !follows_buffered) caching_.note_new_input(*session().tracking);
   // If nothing is buffered, the commands are parsed in place without a copy.
   if (!follows_buffered) bytes.remove_prefix(begin_commands(bytes, asked));
   if (!bytes.empty()) input_.append(bytes);
