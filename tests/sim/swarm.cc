@@ -168,10 +168,12 @@ Plan draw_swarm(uint64_t seed) { return Swarm(seed).draw(true); }
 
 Plan draw_cache_swarm(uint64_t seed) {
   Scenario scenario;
-  scenario.regions = {1, 1};
+  // The removal of an expired key invalidates the key too, unless that removal waits for another region.
+  const bool cuts_regions = seed % 3 == 0;
+  scenario.regions = cuts_regions ? Span{2, 2} : Span{1, 1};
   scenario.nodes = {3, 3};
   scenario.quorums = {{3, 2, 2}};
-  scenario.partitions = {2, 2};
+  scenario.partitions = {1, 1};
   scenario.seconds = {40, 40};
   scenario.operations_per_second = {1, 1};
   Plan plan = make_plan(scenario, seed);
@@ -185,6 +187,7 @@ Plan draw_cache_swarm(uint64_t seed) {
     fault.lasts = Duration::seconds(2 + 16 * i);
     fault.a = static_cast<uint32_t>((seed + i) % 3);
   }
+  if (cuts_regions) plan.faults[1].kind = FaultKind::isolate_region;
   return plan;
 }
 

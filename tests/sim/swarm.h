@@ -16,7 +16,7 @@ Plan draw_swarm(uint64_t seed);
 // Leaves out race reports and extents, whose messages would change the run of a seed that is known to reach a
 // fault.
 Plan draw_recorded_swarm(uint64_t seed);
-// Draws one region with a kill and a long cut, in which clients cache keys (cache_story.h).
+// Draws a small cluster with a kill and a long cut, in which clients cache keys (cache_story.h).
 Plan draw_cache_swarm(uint64_t seed);
 
 }  // namespace atolldb::sim
