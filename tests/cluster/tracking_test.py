@@ -2,6 +2,8 @@
 """CLIENT TRACKING and MONITOR on real processes. A busy machine may cause needless invalidations, so only the class
 Exact, which the suite long runs, requires their absence. tests/sim/cache_story.h has the faults."""
 
+import select
+
 from cluster import Cluster, ClusterTest, insist, main, wait_until
 from limited_users import Users
 from redis_server import Reference
@@ -109,8 +111,10 @@ class Exact(ClusterTest):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(regions="eu", nodes=3, partitions=4))
-        wait_until("the first handovers, which invalidate keys, have ended",
-                   lambda: sorted(one["epochs_held"] for one in cls.cluster.statuses().values()) == [1, 1, 2])
+        # The handovers of a new cluster invalidate keys. So does the end of the last BCAST, so this client stays.
+        cache = Cache(cls.enterClassContext(Client(cls.cluster.port("eu-1"))), "BCAST", "PREFIX", "unused")
+        while select.select([cache.client.socket], [], [], 6)[0]:
+            cache.take_push()
 
     def client(self, node="eu-1"):
         return self.enterContext(Client(self.cluster.port(node)))
