@@ -79,7 +79,7 @@ void UsersPort::change(const region::ReplyTo& to, const region::Request& request
   if (!node_.state().compatibility.allows(region::Feature::command_rules) && brings_command_rules(request))
     return reply(region::rejected(Errc::refused,
                                   "rules on commands can be set once every node of all regions runs version "
-                                  "0.6; until then, use +@all with patterns such as %R~*"));
+                                  "0.6; until then, use +@all, +@read, +@write and +@pubsub"));
   replica_.handle_request(node_.state().now.monotonic, request, reply);
 }
 

@@ -60,7 +60,7 @@ class CommandRules(SharedClusterTest):
         self.assertEqual({name: wrong for name in names if (wrong := set(own[name][6]) ^ set(theirs[name][6]))}, {})
         self.assertEqual(*({name.decode() for name in client.call("ACL", "CAT", "dangerous")} & set(names)
                            for client in (self.admin, reference)))
-        for rules in ("+@all -@dangerous +info", "+@write -@slow +del +config|get", "+@read +client -@admin -client|id",
+        for rules in ("+@all -@dangerous +info", "+@list -@slow +del +config|get", "+@hash +client -@admin -client|id",
                       "+set -@string +get +get -get +@hash -hset +xgroup|create -xgroup +xinfo|stream"):
             self.user(rules)
             shown = self.admin.call("ACL", "GETUSER", "app")[5].decode()
@@ -71,6 +71,26 @@ class CommandRules(SharedClusterTest):
                     found, expected = (one.call("ACL", "DRYRUN", "app", *words) for one in (self.admin, reference))
                     if not isinstance(expected, Error):
                         self.assertEqual(found, expected, (text, name))
+
+    def test_rules_for_version_0_5_allow_commands_without_keys(self):
+        for rules in ("+@read", "+@read +@write", "+@read +@write +@pubsub", "+publish +spublish", "+acl"):
+            app = self.user(rules)
+            self.assertEqual([app.call(*line.split()) for line in ("PING", "SELECT 1", "MULTI", "EXEC")],
+                             ["PONG", "OK", "OK", []])
+            self.assertEqual(app.call("SET", "old", 1) == "OK", "+@write" in rules)
+            self.assertEqual(self.admin.call("ACL", "GETUSER", "app")[5].decode(), "-@all " + rules)
+            self.assertNotIn('"commands"', as_root(self.cluster, "access", "list", "--cluster", "--json"))
+
+    def test_denials_hold_beside_whole_rights(self):
+        app = self.user("-select +@read +set -@admin")
+        self.set_rules("-keys")
+        self.assertEqual([app.call("PING"), app.call("SET", "old", 1)], ["PONG", "OK"])
+        for line in ("select 1", "del old", "keys *", "role", "publish c m"):
+            self.assert_denied(app.call(*line.split()), line.split()[0])
+        self.assert_denied(self.user("+get +publish +client|capa").call("SELECT", 1), "select")
+        as_root(self.cluster, "access", "add", "app", "--cluster", "--commands", "-@all +@read")
+        self.set_rules("-keys")
+        self.assertIn(b"no permissions", self.admin.call("ACL", "DRYRUN", "app", "PING"))
 
     def test_an_application_is_denied_dangerous_commands(self):
         for port in (self.cluster.port("eu-1"), self.cluster.cluster_port("eu-1")):

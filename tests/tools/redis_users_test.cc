@@ -44,7 +44,7 @@ TEST_CASE("redis users: names, passwords and prefixes, as ACL SAVE writes them",
       CHECK(everybody.secrets == Texts{"none"});
       CHECK(values_of(everybody, "read") == Texts{"*"});
       CHECK(everybody.write.empty());
-      REQUIRE(redis.remarks.size() == 1);
+      REQUIRE(redis.remarks.size() == 2);
       CHECK(redis.remarks[0].starts_with("alice: +@all allows everything with their keys, and nothing else"));
     }
 }
@@ -82,8 +82,8 @@ TEST_CASE("redis users: what differs from Redis is said", "[tools]") {
       "user a off nopass ~* +@all\nuser b >secret ~* +@all\nuser c on >secret\nuser d on >s %W~log:* +@all\n"
       "user e on >s ~log:* +@write\nuser f on ~x +@read");
   REQUIRE(redis.users.size() == 4);  // a and b are off
-  REQUIRE(redis.remarks.size() == 6);
-  CHECK(Texts(redis.remarks.begin(), redis.remarks.end() - 1) ==
+  REQUIRE(redis.remarks.size() == 7);
+  CHECK(Texts(redis.remarks.begin(), redis.remarks.end() - 2) ==
         Texts{"a: is off, and was left out", "b: is off, and was left out",
               "c: may authenticate, but has permission for no key",
               "d: may read what it may write, unlike in Redis",
@@ -99,9 +99,9 @@ TEST_CASE("redis users: rules on commands are kept", "[tools]") {
   CHECK(values_of(redis.users[0], "read") == Texts{"a:*"});
   CHECK(values_of(redis.users[1], "write") == Texts{"*"});
   CHECK(redis.users[2].write.empty());
-  CHECK(redis.remarks.empty());
-  CHECK(redis.users[0].commands == "-@all +@read +@connection -@admin");
-  CHECK(redis.users[1].commands == "-@all +@read +@write -@dangerous");
+  CHECK_THAT(redis.remarks.at(0), Catch::StartsWith("a, b: may also run commands without keys"));
+  CHECK(redis.users[0].commands == "+@all -@write -@pubsub -@admin");
+  CHECK(redis.users[1].commands == "+@all -@pubsub -@dangerous");
   CHECK(redis.users[2].commands == "+@all -@write -flushall");
 }
 

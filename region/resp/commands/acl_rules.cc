@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <optional>
 #include <set>
 
@@ -99,18 +100,46 @@ bool allows_any_needing(BytesView list, Command::Flag right) {
   });
 }
 
-// Denies the commands for which the user lacks the kind of right, so that an unrelated rule grants nothing.
-void deny_missing_rights(AclRules& rules) {
-  const auto deny = [&](const std::string& name) {
-    if (rules_allow_any(rules.commands, name)) rules.commands += " -" + name;
-  };
-  if (!rules.read) deny("@read");
-  if (!rules.write) deny("@write");
-  if (!rules.publish && !rules.subscribe && allows_any_needing(rules.commands, kPublishes)) deny("@pubsub");
-  for (const auto& [has, right] :
-       {std::pair(rules.publish, kPublishes), std::pair(rules.subscribe, kSubscribes)})
-    if (!has) std::ranges::for_each(commands_needing(right), deny);
+// Returns the categories and commands for which the user lacks the kind of right.
+std::vector<std::string> names_without_right(const AclRules& rules) {
+  std::vector<std::string> names;
+  if (!rules.read) names.emplace_back("@read");
+  if (!rules.write) names.emplace_back("@write");
+  if (!rules.publish && !rules.subscribe) names.emplace_back("@pubsub");
+  if (!rules.publish) std::ranges::copy(commands_needing(kPublishes), std::back_inserter(names));
+  if (!rules.subscribe) std::ranges::copy(commands_needing(kSubscribes), std::back_inserter(names));
+  return names;
 }
+
+// These denials make sure that an unrelated rule grants nothing.
+void deny_missing_rights(AclRules& rules) {
+  for (const std::string& name : names_without_right(rules))
+    if (name == "@pubsub" ? allows_any_needing(rules.commands, kPublishes)
+                          : rules_allow_any(rules.commands, name))
+      rules.commands += " -" + name;
+}
+
+// Such rules need not be stored, so nodes and programs of version 0.5 can read their user.
+bool denies_only_missing_rights(const AclRules& rules) {
+  const std::vector<std::string> missing = names_without_right(rules);
+  return std::ranges::all_of(rules_in(rules.commands), [&](BytesView rule) {
+    return rule.starts_with('+') || std::ranges::count(missing, rule.substr(1)) > 0;
+  });
+}
+
+// Describes a user who has no rules on commands.
+std::string rules_for_rights(const AclRules& rules) {
+  if (rules.all && rules.publish && rules.subscribe) return kEveryCommand;
+  std::string list = kNoCommand;
+  if (rules.read) list += " +@read";
+  if (rules.write) list += " +@write";
+  if (rules.publish && rules.subscribe) return list + " +@pubsub";
+  if (rules.publish || rules.subscribe)
+    list += " " + rules_granting(rules.publish ? kPublishes : kSubscribes);
+  return list;
+}
+
+bool has_acl_rule(BytesView list, BytesView rule) { return std::ranges::count(rules_in(list), rule) > 0; }
 
 std::set<Bytes> globs_of(const std::vector<KeyPattern>& patterns) {
   std::set<Bytes> globs;
@@ -166,8 +195,8 @@ AclRules permissions_of(const User& user) {
 AclRules acl_rules_of(const User& user) {
   AclRules rules = permissions_of(user);
   rules.name = user.name;
-  rules.commands = as_one_list(user.commands);
-  deny_missing_rights(rules);
+  rules.commands = user.commands.empty() ? rules_for_rights(rules) : as_one_list(user.commands);
+  if (!user.commands.empty()) deny_missing_rights(rules);
   rules.on = !user.disabled;
   rules.secrets = user.secrets;
   rules.no_password = std::erase(rules.secrets, kNoSecret) > 0;
@@ -220,11 +249,19 @@ std::string redis_glob_of(const KeyPattern& pattern) {
 std::string command_rules_of(const AclRules& rules, const User& user) {
   std::string out = rules.commands;
   constexpr std::string_view kRule = " +acl";
+  if (user.commands.empty()) return user.manages_users ? out.append(kRule) : out;
   const size_t at = (out + " ").find(" +acl ");
   if (at != std::string::npos) return user.manages_users ? out : out.erase(at, kRule.size());
   return user.manages_users && out.starts_with(kEveryCommand)
              ? out.insert(BytesView(kEveryCommand).size(), kRule)
              : out;
+}
+
+// Such a rule, as for a subcommand that only Valkey has, has no effect.
+bool grants_unknown_subcommand(BytesView rule) {
+  if (!rule.starts_with('+')) return false;
+  const Command* command = find_command(rule.substr(1, rule.find('|') - 1));
+  return command != nullptr && !command->subcommands.empty() && actions_named(rule.substr(1)).empty();
 }
 
 }  // namespace
@@ -260,7 +297,7 @@ std::string take_acl_rule(AclRules& rules, std::string_view word, const Password
   else if (rule == "allcommands" || rule == "nocommands")
     rules.commands = rule == "allcommands" ? kEveryCommand : kNoCommand;
   else if (rule.starts_with('+') || rule.starts_with('-'))
-    return add_command_rule(rules.commands, rule);
+    return grants_unknown_subcommand(rule) ? "" : add_command_rule(rules.commands, rule);
   else
     return "a rule of Redis' ACL files that has a counterpart here";
   return "";
@@ -274,6 +311,31 @@ void derive_rights(AclRules& rules) {
   rules.subscribe = allows_any_needing(rules.commands, kSubscribes);
 }
 
+bool grants_whole_rights(const AclRules& rules) {
+  if (!rules.commands.starts_with(kNoCommand)) return false;
+  if (rules.read) return has_acl_rule(rules.commands, "+@read") || has_acl_rule(rules.commands, "+@write");
+  return rules.publish || rules.subscribe || has_acl_rule(rules.commands, "+acl");
+}
+
+void allow_keyless_commands(AclRules& rules) {
+  if (!rules.commands.starts_with(kNoCommand)) return;
+  const BytesView given = BytesView(rules.commands).substr(BytesView(kNoCommand).size());
+  std::string list = kEveryCommand;
+  const auto deny = [&](const std::string& name) {
+    if (!rules_allow_all(rules.commands, name) && rules_allow_any(list, name) &&
+        !has_acl_rule(given, "+" + name) && !has_acl_rule(given, "-" + name))
+      list += " -" + name;
+  };
+  deny("@read");
+  deny("@write");
+  if (!rules.publish && !rules.subscribe) deny("@pubsub");
+  for (const Command::Flag right : {kPublishes, kSubscribes})
+    std::ranges::for_each(commands_needing(right), deny);
+  for (const BytesView rule : rules_in(given))
+    if (rule.starts_with('-') || !rules_allow_all(list, rule.substr(1))) append_rule(list, rule);
+  rules.commands = std::move(list);
+}
+
 std::string shown_acl_rule(std::string_view rule, size_t number) {
   const bool is_harmless = rule.find_first_of("+-~%&(") == 0 || confines_to_databases(lower(rule));
   return is_harmless ? "\"" + printable(rule) + "\"" : "another rule at place " + std::to_string(number);
@@ -284,7 +346,7 @@ User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks) {
   user.name = rules.name;
   user.secrets = rules.secrets;
   if (rules.no_password) user.secrets = {kNoSecret};
-  if (rules.commands != kEveryCommand) user.commands = rules.commands;
+  if (!denies_only_missing_rights(rules)) user.commands = rules.commands;
   bool reads_more = false;
   for (const AclPattern& pattern : rules.patterns) {
     const bool read = pattern.read && rules.read, write = pattern.write && rules.write;
@@ -324,11 +386,19 @@ Result<User> with_acl_rules(User user, std::span<const BytesView> words, const P
       return {Errc::invalid, "found " + shown_acl_rule(words[i], i + 1) + ", expected " + expected};
   }
   // A user without rules on commands gets none from a change of passwords or patterns.
+  const bool resets = std::ranges::any_of(words, [](BytesView word) {
+    return is_among(lower(word), {"reset", "nocommands", kNoCommand});
+  });
   const bool changes_commands =
-      rules.commands != before.commands || std::ranges::any_of(words, [](BytesView word) {
-        return equals(word, "reset") || word.starts_with('-');
-      });
-  if (changes_commands) derive_rights(rules);
+      resets || rules.commands != before.commands ||
+      std::ranges::any_of(words, [](BytesView word) { return word.starts_with('-'); });
+  if (changes_commands) {
+    derive_rights(rules);
+    // Stored rules that already grant a right stay exact, as in "-@all +get".
+    const bool begins_whole_rights =
+        grants_whole_rights(rules) && (resets || !(before.read || grants_whole_rights(before)));
+    if (begins_whole_rights || (user.commands.empty() && !resets)) allow_keyless_commands(rules);
+  }
   join_repeated(rules.patterns);
   join_repeated(rules.channels);
   if (std::string why = why_inexact(rules); !why.empty()) return {Errc::invalid, std::move(why)};

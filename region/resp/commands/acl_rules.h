@@ -42,6 +42,12 @@ using PasswordHash = std::function<std::string(BytesView password)>;
 std::string take_acl_rule(AclRules& rules, std::string_view word, const PasswordHash& hash);
 // Sets the kinds of rights from the commands. Call this after the last rule.
 void derive_rights(AclRules& rules);
+// Returns whether the rules begin with -@all and grant a right as a whole, as +@read does. In version 0.5,
+// such a user could also run the commands without keys, such as PING, SELECT and MULTI, and setup scripts
+// rely on that.
+bool grants_whole_rights(const AclRules& rules);
+// Confines a leading -@all to the commands on keys and channels. Call both functions after derive_rights().
+void allow_keyless_commands(AclRules& rules);
 // Names a rule in an error message. A rule that may be a password without its > is named only by its number.
 std::string shown_acl_rule(std::string_view rule, size_t number);
 // `remarks` gets a sentence wherever the user has other rights than in Redis, or none.

@@ -135,7 +135,7 @@ std::string set_acl_user(const Conversation& c, const Node& node, region::Access
     user = rules.users.emplace(user);
     user->name = c.words[2];
     user->disabled = true;
-    user->commands = kNoCommand;
+    if (node.has_format_15()) user->commands = kNoCommand;
     user->channels = region::ChannelRights();
   }
   auto changed = with_acl_rules(*user, words, node.hash_password);

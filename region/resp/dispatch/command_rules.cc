@@ -91,6 +91,13 @@ std::vector<Action> actions_named(BytesView name) {
   return actions;
 }
 
+std::vector<BytesView> rules_in(BytesView list) {
+  std::vector<BytesView> rules;
+  while (!list.empty())
+    if (const BytesView rule = take_until(list, ' '); !rule.empty()) rules.push_back(rule);
+  return rules;
+}
+
 bool rules_allow(BytesView lists, Action action) {
   while (!lists.empty())
     if (!list_allows(take_until(lists, '\n'), action)) return false;
@@ -128,7 +135,8 @@ std::string add_command_rule(std::string& list, BytesView rule) {
   if (name != first && !names_subcommand(name))
     return "a rule without a first argument, or a known subcommand: Atoll cannot confine a command to one "
            "database, script or channel, so use patterns of keys (~) and channels (&)";
-  if (list == (allows ? kEveryCommand : kNoCommand)) return "";
+  // A denial stays even directly after -@all, because allow_keyless_commands() has to respect it.
+  if (allows && list == kEveryCommand) return "";
   std::string next;
   for (BytesView rest = list; !rest.empty() && name != "@all";) {
     const BytesView earlier = take_until(rest, ' ');
@@ -137,7 +145,7 @@ std::string add_command_rule(std::string& list, BytesView rule) {
   }
   if (next.size() + rule.size() > region::kCommandRulesBytesMax)
     return "at most " + std::to_string(region::kCommandRulesBytesMax) + " bytes of rules on commands";
-  list = next == (allows ? "+@all " : "-@all ") ? next.substr(0, next.size() - 1) : next.append(rule);
+  list = allows && next == "+@all " ? kEveryCommand : next.append(rule);
   return "";
 }
 

@@ -35,6 +35,7 @@ Action action_of(const Command& command, std::span<const BytesView> words);
 // Returns the actions of a command, a subcommand or a category with its @. An unknown name has none.
 std::vector<Action> actions_named(BytesView name);
 
+std::vector<BytesView> rules_in(BytesView list);
 bool rules_allow(BytesView lists, Action action);
 bool rules_allow_all(BytesView lists, BytesView name);
 bool rules_allow_any(BytesView lists, BytesView name);

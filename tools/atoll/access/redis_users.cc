@@ -33,7 +33,7 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
   text = without_mark(text);
   RedisUsers out;
   std::set<std::string> names;
-  std::string with_all;
+  std::string with_all, with_keyless;
   for (size_t number = 1; !text.empty(); ++number) {
     const size_t end = std::min(text.find('\n'), text.size());
     const std::vector<std::string_view> words = words_of(text.substr(0, end));
@@ -65,6 +65,10 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
       continue;
     }
     derive_rights(rules);
+    if (grants_whole_rights(rules)) {
+      allow_keyless_commands(rules);
+      with_keyless += (with_keyless.empty() ? "" : ", ") + rules.name;
+    }
     if (rules.no_password && rules.name != region::kDefaultUser)
       return wrong("\"nopass\"", "a password: only the user \"default\" may be without");
     out.users.push_back(user_of_acl(rules, out.remarks));
@@ -75,6 +79,10 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
     out.remarks.push_back(with_all +
                           ": +@all allows everything with their keys, and nothing else; `atoll access add "
                           "NAME --may operate` lets a user change the cluster");
+  if (!with_keyless.empty())
+    out.remarks.push_back(with_keyless +
+                          ": may also run commands without keys, such as SELECT, unless a rule denies them; "
+                          "`atoll access add NAME --commands` sets exact rules");
   return out;
 }
 
