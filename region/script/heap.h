@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <memory>
 #include <memory_resource>
+#include <vector>
 
 #include "crdt/base/bytes.h"
 
@@ -31,9 +32,15 @@ class Heap {
 
  private:
   void* take(size_t size);
+  void* place_in_image(size_t size);
+  void* shrink_in_image(void* block, size_t old_size, size_t size);
+  void recycle(void* block, size_t size);
 
   const std::unique_ptr<char[]> state_;
   size_t state_used_ = 0;
+  // Every run copies its image, so the compiler reuses the blocks that it frees. This vector holds the first
+  // free block of each size, and each free block begins with the address of the next.
+  std::vector<void*> free_blocks_;
   const std::unique_ptr<std::byte[]> first_bytes_;  // of every run; only large ones ask the system for more
   std::pmr::monotonic_buffer_resource of_run_;
   bool in_run_ = false;

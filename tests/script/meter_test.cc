@@ -137,6 +137,14 @@ TEST_CASE("compiling: a script of 1 MiB runs, and displaces no short script", "[
   CHECK(rig.steps < testing::kFewSteps / 5);
 }
 
+TEST_CASE("compiling: a script has many functions, its image omits the compiler's garbage", "[script]") {
+  ScriptRig rig;
+  const size_t empty = rig.interpreter.state_bytes();
+  const Bytes function = "f = function(t) " + repeated("t.n = t.n + 1 ", 44) + "return t.n end ";
+  CHECK(rig.text("local f " + repeated(function, 200) + "return tostring(f({n = 0}))") == "44");
+  CHECK(rig.interpreter.state_bytes() - empty < 700'000);
+}
+
 TEST_CASE("compiling: a script is cached or not, the same steps are left to its run", "[script]") {
   const Bytes script = script_of_helpers(2'000, "(function() for i = 1, ARGV[1] do end end)()");
   ScriptRig cached;
