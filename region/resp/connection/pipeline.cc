@@ -348,8 +348,7 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
       response = region::rejected(Errc::busy, "this node's buffer for unread replies is full");
     slot.held.shrink_to(0);
     if (!has_hung_up_ || &slot != &slots_.back())
-      slot.run.answer(part, std::move(response),
-                      writer(direct ? replies_.next() : slot.reply, slot.protocol));
+      slot.run.write_reply(std::move(response), writer(direct ? replies_.next() : slot.reply, slot.protocol));
     replies_.note_reply(direct ? replies_.output().size() - before : slot.reply.size());
   }
   if (redirects_ && !execution_ && !slot.of_script) redirects_->offer_retry(slot.reply, session_, number);

@@ -19,10 +19,12 @@ void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
   call.request->key.move_to(call.session.database);
   render_ = call.render;
   option_ = call.option;
-  lookup_ = command.has(Command::kReadOnly | Command::kReadsValues) ? call.request->op : Op{};
-  if (comes_in_portions(command, call.words.size()) ||
-      (site == RunsOn::write_buffer && may_remove_many(*call.request)))
-    begin_coroutine(command, call, site);
+  constexpr uint64_t kLooksUp = Command::kReadOnly | Command::kReadsValues;
+  if (site == RunsOn::write_buffer && may_remove_many(*call.request))
+    return begin_coroutine(command, call, site);
+  if (!command.has(kLooksUp | Command::kSplitsItems | Command::kSplitsPairs)) return;
+  if (comes_in_portions(command, call.words.size())) return begin_coroutine(command, call, site);
+  if (command.has(kLooksUp)) lookup_ = call.request->op;
 }
 
 void CommandRun::begin_coroutine(const Command& command, Call& call, RunsOn site) {

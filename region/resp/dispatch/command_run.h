@@ -4,6 +4,7 @@
 // Its owner only decides where the requests go. Each request already names its database.
 
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "region/resp/dispatch/portions.h"
@@ -32,7 +33,11 @@ class CommandRun {
   // A command with only one request writes its reply to `reply`.
   void answer(uint32_t number, Response&& response, Writer reply) {
     if (conversation_) return conversation_->answer(number, std::move(response));
-    if (lookup_ != Op{}) count_lookup(reply.lookups(), lookup_, response);
+    write_reply(std::move(response), reply);
+  }
+  // Requires: the command has no conversation().
+  void write_reply(Response&& response, Writer reply) {
+    if (lookup_ != Op{}) count_lookup(reply.lookups(), std::exchange(lookup_, Op{}), response);
     render_outcome(reply, std::move(response), render_, option_);
   }
   // Ends the coroutine, and returns its reply. Requires: conversation().
