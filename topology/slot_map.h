@@ -65,6 +65,8 @@ struct SentinelMap {
   // Holds an index into `members` for each database, or nothing while clients should ask another node.
   std::array<std::optional<uint16_t>, kDatabases> primaries;
   bool has_changed = false;  // The reader resets this.
+  bool is_down = true;       // This node is starting or cut off.
+  bool has_clients = false;  // Some node of the region was asked for a primary. The reader also sets this.
 };
 
 }  // namespace atolldb::topology

@@ -65,6 +65,17 @@ class Protocol(SentinelTest):
         self.check_failover("jobs-db1", "127.0.0.1")
 
     @long_only
+    def test_a_cut_off_node_dismisses_the_clients_of_another_sentinel(self):
+        self.cluster = self.enterContext(Cluster(regions="eu", partitions=4))
+        with self.connect("eu-1") as client, self.connect("eu-2") as sentinel:
+            sentinel.call("SENTINEL", "MASTERS")
+            time.sleep(3)  # No reply shows whether eu-1 has heard of that question.
+            self.assertEqual(client.call("PING"), "PONG")
+            self.cluster.kill("eu-2")
+            self.cluster.kill("eu-3")
+            self.assertTrue(client.at_end())
+
+    @long_only
     def test_nodes_have_names_and_addresses_but_no_cluster_port(self):
         self.cluster = self.enterContext(Cluster(regions="eu"))
         settings = pathlib.Path(self.cluster.dir, "atolld.toml")

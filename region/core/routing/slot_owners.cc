@@ -36,6 +36,7 @@ void SlotOwners::on(NodeNumber from, uint32_t process, const Leads& leads) {
   has_new_claims_ |= heard.process != process || heard.leads.epochs != leads.epochs ||
                      heard.leads.takes_clients != leads.takes_clients;
   heard = {process, leads};
+  if (leads.has_sentinel_clients && node_.host.sentinel_map) node_.host.sentinel_map->has_clients = true;
   if (std::exchange(peer.withdraws, leads.withdraws) != leads.withdraws) told_.erase(from);
   if (has_new_claims_ || leads.withdraws || own_.withdraws) tick();
 }
@@ -127,6 +128,7 @@ void SlotOwners::offer_to_sentinels(View& view) {
   const bool takes_clients =
       !view.is_down && !own_.withdraws && (!node_.host.stopping || canary("sentinels_name_stopping_node"));
   if (std::exchange(own_.takes_clients, takes_clients) != takes_clients) told_.clear();
+  if (node_.host.sentinel_map->has_clients && !std::exchange(own_.has_sentinel_clients, true)) told_.clear();
   if (takes_clients) view.serving.push_back(node_.self);
 }
 
@@ -156,6 +158,7 @@ void SlotOwners::assign(topology::SentinelMap& map) const {
     if (member.takes_clients) candidates[member.number] = static_cast<uint16_t>(i);
   }
   map.has_changed = true;
+  map.is_down = view_.is_down;
   map.primaries.fill(std::nullopt);
   if (view_.is_down || candidates.empty()) return;
   const std::vector<Claim> claims = choose_owners(candidates);

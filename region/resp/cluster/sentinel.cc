@@ -42,6 +42,7 @@ void write_service(Call& call, BytesView name, uint8_t database) {
 }
 
 void list_services(Call& call) {
+  call.node.sentinel->note_client();
   const Sentinel::Services& services = call.node.sentinel->services();
   call.reply.array(static_cast<size_t>(
       std::ranges::count_if(services, [](const auto& one) { return one.second.is_listed; })));
@@ -122,6 +123,7 @@ Sentinel::Sentinel(std::shared_ptr<topology::SentinelMap> map, const std::map<st
 
 Result<uint8_t> Sentinel::register_service(BytesView name) {
   was_asked_ = true;
+  note_client();
   if (const auto known = services_.find(name); known != services_.end()) return known->second.database;
   if (!is_service_name(name))
     return {Errc::invalid,
@@ -136,6 +138,13 @@ Result<uint8_t> Sentinel::register_service(BytesView name) {
 const topology::SlotMap::Member* Sentinel::primary_of(uint8_t database) const {
   const std::optional<uint16_t> index = map_->primaries[database];
   return index ? &map_->members[*index] : nullptr;
+}
+
+// A node that has never named a primary is starting. After a stall, a node misses its peers only briefly.
+bool Sentinel::take_dismissal() {
+  constexpr uint64_t kDismissalSeconds = 2;
+  seconds_down_ = map_->is_down && map_->has_clients && !announced_.front().empty() ? seconds_down_ + 1 : 0;
+  return seconds_down_ == kDismissalSeconds;
 }
 
 // A program that subscribes to the pattern * gets no such messages unless its node has Sentinel clients.

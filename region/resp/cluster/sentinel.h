@@ -40,11 +40,16 @@ class Sentinel {
 
   // Returns a +switch-master message for each service whose primary has changed since the previous call.
   std::vector<pubsub::Message> take_switches(const pubsub::Subscriptions& subscriptions);
+  void note_client() { map_->has_clients = true; }
+  // Call this every second. Returns true once in each outage of this node, if the region has Sentinel
+  // clients.
+  bool take_dismissal();
 
  private:
   std::shared_ptr<topology::SentinelMap> map_;
   Services services_;
   std::array<std::string, kDatabases> announced_;  // Each primary has the form "HOST PORT".
+  uint64_t seconds_down_ = 0;
   bool was_asked_ = false;
 };
 
