@@ -15,6 +15,10 @@ constexpr size_t kUnindexedMembersMax = 256, kNodesOfIndexedMember = 4;
 constexpr size_t kFirstStoredBytesMax = 1024;
 constexpr size_t kUnspilledRowsMax = 255;  // A large draft keeps so many recent rows in its maps.
 
+bool is_scored_member(BytesView prefix, BytesView row_key) {
+  return row_key.starts_with(prefix) && name_in(row_key).tag == RowTag::scored;
+}
+
 // The draft may have closed its own timers, which cannot keep their provisional dots. The update therefore
 // omits the timers that the draft has closed, and then closes the stored timers again.
 void drop_newly_closed(const KeyRows& key, const RowName& name, Row& row) {
@@ -81,8 +85,8 @@ bool Draft::read_unmetered(BytesView row_key, Bytes& row) const {
 
 // A write pays for its indexing in advance, because another request of the batch may be the one to need it.
 void Draft::postpone_indexing(BytesView row_key, bool is_new) {
-  if (!row_key.starts_with(stored_.prefix()) || name_in(row_key).tag != RowTag::scored) return;
-  if (unindexed_.size() == kUnindexedMembersMax) index_members();
+  if (!is_scored_member(stored_.prefix(), row_key)) return;
+  if (unindexed_.size() == kUnindexedMembersMax && !unindexed_.contains(row_key)) index_members();
   const auto [at, is_first_change] = unindexed_.try_emplace(Bytes(row_key));
   if (is_first_change && !is_new) read_unmetered(row_key, at->second);
   for (size_t node = 0; node < kNodesOfIndexedMember; ++node) meter_({}, false);
@@ -97,6 +101,12 @@ void Draft::index_members() {
 bool Draft::get(BytesView row_key, Bytes& row) {
   if (!unindexed_.empty() && is_index_node(row_key)) index_members();
   const bool found = read_unmetered(row_key, row);
+  // A write reads a member for its delta, its merge and the index, and each search of a large key misses the
+  // processor's cache. Listing the member early saves two searches, and an unchanged member leaves the index
+  // as it is.
+  if (is_large_ && found && !is_indexing_ && !is_packing_ && data_->sweeps().empty() &&
+      unindexed_.size() < kUnindexedMembersMax && is_scored_member(stored_.prefix(), row_key))
+    unindexed_.try_emplace(Bytes(row_key), row);
   count(row_key, found ? BytesView(row) : BytesView(), false);
   return found;
 }
@@ -164,6 +174,11 @@ bool Draft::get_beneath(BytesView row_key, Bytes& row) const {
     if (std::optional<SpilledItems::Item> item = spilled_.find(row_key); item && item->row) {
       if (item->row->empty()) return false;
       row = std::move(*item->row);
+      return true;
+    }
+  if (is_large_)
+    if (const auto listed = unindexed_.find(row_key); listed != unindexed_.end() && !listed->second.empty()) {
+      row = listed->second;
       return true;
     }
   if (!first_stored_ || !row_key.starts_with(stored_.prefix()) || !first_stored_->reaches(row_key))
