@@ -117,8 +117,8 @@ class Meter:
         """Waits for the work that continues in the background, such as erasing the rows of a deleted key."""
         while True:
             before = self.read()
-            time.sleep(0.05)
-            if self.read().microseconds - before.microseconds < 1500:
+            time.sleep(0.1)  # The node looks for such work every 80 ms.
+            if self.read().microseconds - before.microseconds < 3000:
                 return before
 
 
