@@ -26,8 +26,10 @@ struct CopyWorld : TransactionWorld {
 
   Bytes call(const Words& words) { return ask(client, words); }
   void fill(const Bytes& command, int count) {
-    REQUIRE(call({"EVAL", "local k = KEYS[1] for i = 1, ARGV[1] + 0 do redis.call(" + command + ") end", "1",
-                  "source", std::to_string(count)}) == "$-1\r\n");
+    const Bytes script =
+        "local k = KEYS[1] for i = ARGV[1] + 1, ARGV[1] + 300 do redis.call(" + command + ") end";
+    for (int done = 0; done < count; done += 300)
+      REQUIRE(call({"EVAL", script, "1", "source", std::to_string(done)}) == "$-1\r\n");
     run_for(Duration::seconds(1));  // The replicas count the items.
   }
   void await_convergence() {
