@@ -39,6 +39,11 @@ struct KeyBatch final : private GroupDraft::Gate {
     const uint64_t first_ms = batch.draft().first_field_expiry();
     return first_ms != crdt::kNever && term_.next_stamp().wall_ms() >= first_ms;
   }
+  // Returns whether the batch belongs to the one transaction of this node whose large drafts may grow.
+  bool is_growing() const {
+    const std::shared_ptr<const KeyBatch> growing = term_.work.large_draft.lock();
+    return growing && (growing.get() == this || (!name.empty() && growing->name == name));
+  }
   // A sync may have changed any key.
   bool is_outdated() const { return syncs_ != term_.syncs || has_expired() || has_expired_field(); }
 

@@ -330,12 +330,7 @@ bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
       open->batch.reply_bytes() <= kReplyBytesOfLargeDraft)
     return true;
   if (term_.work.large_draft.expired()) term_.work.large_draft = open;
-  return is_growing(*open);
-}
-
-bool KeyScheduler::is_growing(const KeyBatch& open) const {
-  const std::shared_ptr<const KeyBatch> growing = term_.work.large_draft.lock();
-  return growing && (growing.get() == &open || (!open.name.empty() && growing->name == open.name));
+  return open->is_growing();
 }
 
 // Gives a script a place when it first pauses. If too many scripts are ahead, the script is cancelled, so
@@ -350,7 +345,7 @@ void KeyScheduler::line_up(KeyBatch& open) {
 // batch never waits here, because those scripts may be waiting for it in try_grow().
 bool KeyScheduler::wait_in_line(const Key& key, KeyBatch& open) {
   const ScriptRun* script = open.batch.paused_script();
-  if (!open.place || open.place->may_run(script != nullptr ? script->memory_bytes() : 0) || is_growing(open))
+  if (!open.place || open.place->may_run(script != nullptr ? script->memory_bytes() : 0) || open.is_growing())
     return false;
   open.place->wait({term_.partition.id, key});
   return true;

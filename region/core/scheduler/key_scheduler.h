@@ -62,7 +62,6 @@ class KeyScheduler {
   Status begin_or_resume(KeyWaits::Waiter& first);
   bool has_read_uncommitted(const KeyWaits::Waiter& waiter) const;
   void keep_read_keys(std::span<const Finished> all, const Dot& update);
-  bool is_growing(const KeyBatch& open) const;
   void line_up(KeyBatch& open);
   bool wait_in_line(const Key& key, KeyBatch& open);
   bool try_grow(const std::shared_ptr<KeyBatch>& open);

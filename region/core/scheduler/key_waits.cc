@@ -7,6 +7,7 @@
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/member_versions.h"
 #include "region/core/operations/reply_sizes.h"
+#include "region/core/scheduler/key_batch.h"
 #include "region/core/state/patience.h"
 
 namespace atolldb::region {
@@ -17,6 +18,8 @@ constexpr size_t kWaitingBytesMax = 64u << 20;  // for the whole node
 constexpr size_t kYieldingBytesMax = 48u << 20;
 // This limits a partition's pending conditional writes, because one Promise or Chunk has to list them all.
 constexpr size_t kPendingBytesMax = 2u << 20;
+// A busy node can need minutes for a million items. The limits of a transaction bound that work.
+constexpr uint32_t kLargeDraftPatienceMs = 300'000;
 
 // Moves the selected requests ahead of the others, whose tickets they take.
 void move_ahead(std::deque<KeyWaits::Waiter>& queue, const auto& is_selected) {
@@ -32,8 +35,10 @@ void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter
   const Instant now = node.now.monotonic;
   const Instant wanted = now + Duration::millis(kDeadlineDefaultMs) + work.large_updates.pause(now);
   if (!is_patient(waiter.request) || wanted <= waiter.deadline) return;
+  const bool is_growing = waiter.batch && waiter.batch->is_growing();
+  const int64_t patience_ms = is_growing ? kLargeDraftPatienceMs : kPatienceMaxMs;
   const int64_t added_ms = std::min((wanted - waiter.deadline).as_millis() + kPatienceStepMs,
-                                    int64_t{kPatienceMaxMs} - int64_t{waiter.request.deadline_ms});
+                                    patience_ms - int64_t{waiter.request.deadline_ms});
   if (added_ms <= 0) return;
   waiter.deadline = waiter.deadline + Duration::millis(added_ms);
   waiter.request.deadline_ms += static_cast<uint32_t>(added_ms);
