@@ -369,6 +369,14 @@ void NodeDisk::log_time() {
 
 bool NodeDisk::is_checkpoint_due() const {
   if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
+  // A checkpoint would copy a large pending update three times, and the update's commit is usually near.
+  constexpr size_t kLargePendingBytes = 4U << 20;
+  const auto awaits_commit = [](const auto& one) {
+    return one.second->conditional.pending_bytes() > kLargePendingBytes;
+  };
+  if (work_.large_updates.rows(node_.now.monotonic) > 0 && node_.store.has_room() &&
+      std::ranges::any_of(partitions_.all(), awaits_commit))
+    return false;
   // Older programs could not finish a half-merged update, and have to replay it from the log.
   return node_.held.half_merged.empty() || compatibility_.allows(Feature::packed_items) ||
          !checkpoints_respect_merges();
