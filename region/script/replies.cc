@@ -100,6 +100,11 @@ class ReplyWriter {
     out.tail().append(1, kind).append(text).append("\r\n");
   }
 
+  void write_double(double number) {
+    spend(lua_, kNumberSteps / 2);
+    line(',', resp::double_text(number));
+  }
+
   // Writes the table on top of the stack if it has a tag such as `err`. Returns false for a plain array.
   bool special(int depth) {
     spend(lua_, 7 * kValueSteps);
@@ -108,7 +113,7 @@ class ReplyWriter {
     else if (const auto status = tagged_text(lua_, "ok"))
       reply_.simple(on_one_line(paid(*status)));
     else if (push_entry(lua_, "double", LUA_TNUMBER))
-      line(',', text_of_number(lua_, lua_tonumber(lua_, -1)));
+      write_double(lua_tonumber(lua_, -1));
     else if (const auto digits = tagged_text(lua_, "big_number"))
       line('(', on_one_line(paid(*digits)));
     else if (push_entry(lua_, "map", LUA_TTABLE))
@@ -161,7 +166,8 @@ class ReplyWriter {
 
 Bytes text_of_number(lua_State* lua, double number) {
   spend(lua, kNumberSteps / 2);
-  return resp::double_text(number);
+  char digits[32];
+  return {digits, std::to_chars(digits, std::end(digits), number, std::chars_format::general, 17).ptr};
 }
 
 void push_tagged(lua_State* lua, const char* tag, BytesView text) {

@@ -14,7 +14,7 @@ void push_tagged(lua_State* lua, const char* tag, BytesView text);
 // The text under `tag` in the table on top of the stack. Metatables are not asked.
 std::optional<BytesView> tagged_text(lua_State* lua, const char* tag);
 
-// Returns a text that identifies the number, unlike Lua's own 14 digits.
+// Formats a command's argument as `%.17g` does. Stored keys and members depend on this exact text.
 Bytes text_of_number(lua_State* lua, double number);
 // The value on top of the stack as the reply to a client that speaks `protocol`. Raises an error if it
 // would be larger than kReplyBytesMax.

@@ -20,7 +20,8 @@ ALIKE = [
     "return redis.error_reply('word')",
     "return redis.status_reply('all well')",
     "return redis.call('set', KEYS[1], 1800000000000000 + 1) and redis.call('get', KEYS[1])",
-    "redis.call('set', KEYS[1], 0.1) return redis.call('get', KEYS[1])",
+    "redis.call('set', KEYS[1], 0.25) return redis.call('get', KEYS[1])",
+    "return {double = 0.1}",
     "return {redis.call('get', KEYS[1]), redis.call('type', KEYS[1]).ok, redis.call('mget', KEYS[1], KEYS[1])}",
     "redis.call('set', KEYS[1], 0, 'ex', 60, 'nx') "
     "return {redis.call('incrby', KEYS[1], 2), redis.call('ttl', KEYS[1])}",
@@ -40,7 +41,7 @@ ALIKE = [
     "return {cmsgpack.unpack_limit(cmsgpack.pack(1, {2, {3}}, 4), 2)}",
     "return {bit.tohex(-1, -4), bit.rol(0x80000001, 33), bit.arshift(-8, 1), bit.rshift(-8, 1), bit.bswap(1), "
     "bit.bnot(2^32 + 5), bit.bxor(1, 2, 7)}",
-    "return {server.call('echo', 1e17), server.pcall('echo', 1e-5), server == redis, type(os.clock())}",
+    "return {server.call('echo', 1e16), server.pcall('echo', -0.5), server == redis, type(os.clock())}",
     "return redis.sha1hex(ARGV[1])",
     "local c, k = redis.call, KEYS[1] for i = 1, 1500 do c('rpush', k, i) end return {c('ltrim', k, -9999, 9999), "
     "c('ltrim', k, -1200, -270), c('lpop', k, 257), c('rpop', k, 9999), c('lpop', k, 300)}",

@@ -99,6 +99,7 @@ TEST_CASE("meter: numbers and strings are converted and ordered as by the C libr
     std::snprintf(exact, sizeof exact, "%.17g", number);
     std::snprintf(shown, sizeof shown, "%.14g", number);
     REQUIRE(rig.text("return tonumber(ARGV[1]) .. ''", {exact}) == shown);
+    REQUIRE(rig.text("return redis.call('echo', tonumber(ARGV[1]))", {exact}) == exact);
   }
   CHECK(rig.text("return ' 12 ' + '0x10' + '1e2' .. tostring(tonumber('12a')) .. tostring(tonumber(''))") ==
         "128nilnil");
