@@ -44,8 +44,8 @@ struct CachingFixture : Fixture {
     answer_value(next(), "v");
     REQUIRE(output() == "$1\r\nv\r\n");
   }
-  void write_k(uint64_t writer) {
-    send({"SET", "k", "w"});
+  void write_k(uint64_t writer, const Bytes& pipelined = {}) {
+    get().receive("SET k w\n" + pipelined, asked);
     const region::WriteMark mark{{}, {1, position + 1}, writer};
     answer(next(), {.number = 1, .token = region::encode_versioned(region::kTrackingVersion, mark)});
   }
@@ -99,6 +99,18 @@ TEST_CASE("caching: the client writes a cached key, the reply comes with the inv
   CHECK(f.output().empty());
   f.poll({{"k", 7}});
   CHECK(f.output() == Bytes("+OK\r\n") + kInvalidatesK);
+}
+
+TEST_CASE("caching: a large reply waits behind an own write, it counts as unread output", "[resp]") {
+  CachingFixture f;
+  f.cache_k();
+  f.write_k(7, "GET k\n");
+  const Bytes value(100'000, 'v');
+  f.answer_value(f.next(), value);
+  CHECK(f.output().empty());
+  CHECK(f.get().output_bytes() >= value.size());
+  f.poll({{"k", 7}});
+  CHECK((f.output() == "+OK\r\n$100000\r\n" + value + "\r\n" + kInvalidatesK));
 }
 
 TEST_CASE("caching: NOLOOP, only an own write after the last read is omitted", "[resp]") {

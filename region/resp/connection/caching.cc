@@ -11,7 +11,7 @@ namespace atolldb::resp {
 namespace {
 // With Tracker::kLease, these two delays stay below the five seconds for which a value may be outdated.
 constexpr Duration kInvalidationHeldMax = Duration::millis(250), kReplyStalledMax = Duration::seconds(1);
-constexpr size_t kOwnWritesKept = 1'024;
+constexpr size_t kOwnWritesKept = 1'024, kDeferredReplyBytesMax = 1'024;
 constexpr Duration kInvalidationRepeatedAfter = Duration::millis(500);
 constexpr size_t kRepeatBytesMax = 128U << 10, kRepeatBytes = 64;
 constexpr uint64_t kFragileCommands =
@@ -88,6 +88,8 @@ bool Caching::try_defer(uint32_t slot, uint32_t number, Response& response, Pipe
     } else if (mark && (!cache.reads.empty() || !cache.prefixes.empty())) {
       state.tracker->await(cache, *mark);
     }
+  } else if (region::bytes_of_values(response) > kDeferredReplyBytesMax) {
+    return false;  // The pipeline keeps the order of the replies, and only the pipeline bounds their memory.
   }
   if (cache.awaited == 0 && deferred_.empty()) return false;
   deferred_.push_back({slot, number, std::move(response)});
