@@ -149,6 +149,8 @@ class Exact(ClusterTest):
         for lines in (script, f"MULTI; {script}; EXEC", f"{script}; {script}", f"MULTI; {script}; EXEC; PING"):
             cache.run(lines)
             self.assertEqual(cache.await_drop("{s}b"), ["{s}b"])
+        cache.call("EVAL", "redis.call('select', 1) return redis.call('get', KEYS[1])", 2, "moved", "other")
+        self.assertEqual(cache.await_drop("moved"), ["moved"])
 
     def test_keys_and_fields_expire(self):
         writer = self.client()

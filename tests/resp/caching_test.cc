@@ -150,6 +150,15 @@ TEST_CASE("caching: the session reads one replica, a cacheable read uses the quo
   CHECK(f.next().request.needs_quorum);
 }
 
+TEST_CASE("caching: an older node may run a script, the client drops everything after the reply", "[resp]") {
+  CachingFixture f;
+  f.node.has_format_15 = [] { return false; };
+  f.send({"EVAL_RO", "return redis.call('exists', 'k')", "0"});
+  CHECK(f.output().empty());
+  f.answer_value(f.next(), ":1\r\n");
+  CHECK(f.output() == Bytes(":1\r\n") + kInvalidatesAll);
+}
+
 TEST_CASE("caching: the reply to EXEC stalls halfway, the client is disconnected", "[resp]") {
   CachingFixture f;
   f.cache_k();

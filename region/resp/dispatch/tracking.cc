@@ -69,6 +69,10 @@ void Tracking::begin(const Command* command, const Reads& reads, const Session& 
   if (reads.any) last_read_ = commands_;
   for (const KeyView key : reads.keys)
     tracker->track(cache, node.placement.partition_of_key(key), key, commands_);
+  // A coordinator of version 0.5 or older does not report the keys that a script reads without naming them.
+  if (reads.any && command != nullptr && command->has(Command::kScript | Command::kExecutes) &&
+      !node.has_format_15())
+    note_untracked_read(std::nullopt);
   is_executing_ = command != nullptr && command->has(Command::kExecutes);
   if (!session.queued &&
       (command == nullptr || !command->has(Command::kOnConnection) || command->subcommands.empty()))

@@ -73,6 +73,9 @@ bool Grant::allows(BytesView channel) const {
 }
 
 UndeclaredReads::UndeclaredReads(const region::Request& script) {
+  // The client's node tracks the declared keys only in the database in which the script has begun.
+  const uint8_t first = region::arg::FirstDatabasePlusOne::of(script);
+  if (first != 0 && first - 1 != script.key.database()) return;
   if (!region::uses_group(script)) known_.insert(script.key.bytes());
   for (const region::DeclaredKey& declared : region::declared_keys_of(script))
     known_.emplace(declared.key.bytes());
