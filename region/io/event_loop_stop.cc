@@ -133,7 +133,10 @@ Instant EventLoop::next_end() const {
 bool EventLoop::ended(Now now) {
   if (!drain_until_) return false;
   const bool drained = parts_.engine.drained() && clients_.empty() && http_.empty();
-  if (!worked_) return drained || now.monotonic >= *drain_until_;
+  // The kernel holds only a few milliseconds of a link's traffic, and the rest would be lost at the exit.
+  size_t unsent = 0;
+  parts_.ring.each_unsent([&unsent](NodeNumber, size_t bytes) { unsent += bytes; });
+  if (!worked_) return (drained && unsent == 0) || now.monotonic >= *drain_until_;
   if (!drained) worked_ = now.monotonic;
   if (now.monotonic < next_end()) return false;
   if (turned_away_) return true;
