@@ -10,6 +10,7 @@
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/older_readers.h"
 #include "region/core/operations/piece_times.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
@@ -207,8 +208,22 @@ class DumpWalk {
     work_ += kWorkOfLookUp;
     auto dumped = crdt::dump_key(data_, key, {});
     ensure(dumped.has_value(), "every key has a beginning");
+    if (!dumped->pieces.empty() && dumped->pieces.front().kind == crdt::Piece::Kind::extents &&
+        !reads_extents(reader_))
+      make_whole(key, *dumped);
     if (!dumped->next.empty() && frozen_ == nullptr) open_snapshot(key);
     add(key, std::move(*dumped));
+  }
+
+  // The result lacks the hidden and lost values, which no restore writes.
+  void make_whole(KeyView name, crdt::DumpedKey& dumped) const {
+    const crdt::KeyState key(data_, name, crdt::KeyState::to_read);
+    if (!fits_one_value(key)) return;
+    dumped.next.clear();
+    dumped.pieces.resize(1);
+    dumped.pieces.front().kind = crdt::Piece::Kind::string;
+    dumped.pieces.front().items = {
+        crdt::piece_type(crdt::Type::string).content_of(row_of_whole_string(key), name).item};
   }
 
   // Continues a large key from its snapshot. The page ends with this key, as a page names only one snapshot.

@@ -12,6 +12,7 @@
 #include "crdt/replica/piece_type.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/older_readers.h"
 #include "region/core/operations/piece_times.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/change_entries.h"
@@ -31,6 +32,8 @@ constexpr size_t kChangePageBytes = 1U << 20;
 constexpr size_t kIndexBytesOfPage = 1U << 20;
 constexpr size_t kLargeKeysOfCursor = 16;
 constexpr size_t kExpiriesAtOnce = 32;
+// This bit of a cursor's scope is flipped if its reader may hold strings in extents as whole values.
+constexpr uint64_t kScopeOfOlderReader = 1;
 constexpr uint64_t kGrownPageMax = 16 * uint64_t{kChangesMax};
 
 // A page waits in the same queues as the writes, so pages of a fixed size would never catch up with deep
@@ -59,13 +62,14 @@ Bytes position_before(const DeadlineIndex::Due& entry) {
 class ChangeWalk {
  public:
   ChangeWalk(const NodeState& node, Partition& partition, const ChangeQuery& query, FeedCursor& cursor,
-             ChangePage& page)
+             ChangePage& page, bool sends_extents)
       : deadlines_(node.held.deadlines),
         index_(partition.changes),
         data_(partition.data()),
         query_(query),
         cursor_(cursor),
-        page_(page) {}
+        page_(page),
+        sends_extents_(sends_extents) {}
 
   ResetCause read() {
     const bool minds_gaps = !canary("feed_skips_gaps");
@@ -106,6 +110,9 @@ class ChangeWalk {
            !crdt::strays_of(cursor_.interrupted, fold).empty();
   }
 
+  crdt::Type form_of(const crdt::KeyState& key) const {
+    return !sends_extents_ && fits_one_value(key) ? crdt::Type::string : crdt::dumped_type(key);
+  }
   bool is_full() const { return work_ >= kWorkOfChange * query_.page_size || bytes_ >= kChangePageBytes; }
   bool selects(KeyView key) const {
     return key.starts_with(query_.prefix) && query_.database.value_or(key.database()) == key.database() &&
@@ -168,7 +175,7 @@ class ChangeWalk {
 
   bool needs_whole(const crdt::KeyState& key, const KeyOfChange& changed,
                    const std::vector<crdt::RowName>& rows, const Dot& dot) const {
-    const crdt::Type form = crdt::dumped_type(key);
+    const crdt::Type form = form_of(key);
     const auto is_of_other_type = [&](const crdt::RowName& row) { return type_of(row.tag) != form; };
     if (form <= crdt::Type::string || changed.whole_from_ms <= cursor_.time_ms ||
         std::ranges::any_of(rows, is_of_other_type) || cursor_.interrupted.contains(dot))
@@ -277,7 +284,7 @@ class ChangeWalk {
   // The pages of a large key show different states. Each update in between has its own entry, which follows.
   bool report_whole(const crdt::KeyState& key) {
     FeedCursor::Within& within = cursor_.within;
-    const crdt::Type form = crdt::dumped_type(key);
+    const crdt::Type form = form_of(key);
     if (within.began.empty() || type_of(first_row().tag) != form) within.row.clear();
     if (key.type() == crdt::Type::none) {
       begin_change(Change::Kind::deleted, key.name());
@@ -286,7 +293,9 @@ class ChangeWalk {
     const bool begins = within.row.empty();
     Change& change = begin_change(begins ? Change::Kind::whole : Change::Kind::items, key);
     const crdt::PieceType& type = crdt::piece_type(form);
-    if (form == crdt::Type::string) add_item(change.piece, type.held(key, crdt::string_row()));
+    if (form == crdt::Type::string)
+      add_item(change.piece,
+               fits_one_value(key) ? row_of_whole_string(key) : type.held(key, crdt::string_row()));
     const crdt::RowName first = first_row();
     size_t visited = 0;
     const auto add = [&](const crdt::RowName& name, crdt::Row&& row) {
@@ -309,7 +318,7 @@ class ChangeWalk {
   }
 
   bool report_items(const crdt::KeyState& key, std::vector<crdt::RowName>&& rows, Reported& reported) {
-    const crdt::PieceType& type = crdt::piece_type(crdt::dumped_type(key));
+    const crdt::PieceType& type = crdt::piece_type(form_of(key));
     const crdt::RowName first = first_row();
     // A continuation skips rows, so it cannot speak for the later updates of this page.
     const size_t position = reported.items.value_or(page_.changes.size());
@@ -361,7 +370,7 @@ class ChangeWalk {
   }
   Change& begin_change(Change::Kind kind, const crdt::KeyState& key) {
     Change& change = begin_change(kind, key.name());
-    change.piece.kind = static_cast<crdt::Piece::Kind>(crdt::dumped_type(key));
+    change.piece.kind = static_cast<crdt::Piece::Kind>(form_of(key));
     change.piece.until_ms = crdt::to_piece_time(key.deadline());
     return change;
   }
@@ -381,6 +390,7 @@ class ChangeWalk {
   const ChangeQuery& query_;
   FeedCursor& cursor_;
   ChangePage& page_;
+  const bool sends_extents_;
   size_t work_ = 0, bytes_ = 0;
   std::unordered_map<Bytes, Reported> reported_;  // The keys of this map are the prefixes of row keys.
   std::vector<std::pair<Bytes, uint64_t>> awaited_;
@@ -392,7 +402,7 @@ Result<FeedCursor> cursor_of(const crdt::Replica& data, const ChangeQuery& query
   if (query.cursor.empty()) return FeedCursor{.scope = scope};
   auto cursor = decode_feed_cursor(query.cursor);
   if (!cursor) return cursor;
-  if (cursor->scope != scope)
+  if (cursor->scope != scope && cursor->scope != (scope ^ kScopeOfOlderReader))
     return {Errc::invalid, "the cursor is from another cluster, partition, prefix or database"};
   const BytesView row = cursor->within.row;
   const bool has_valid_row =
@@ -420,7 +430,7 @@ void rewind_expiries(FeedCursor::Expiries& at, const crdt::Replica& data, bool h
 }
 
 Result<ChangePage> read_changes(const NodeState& node, Partition& partition, const ChangeQuery& query,
-                                FeedCursor&& cursor) {
+                                FeedCursor&& cursor, bool sends_extents) {
   const crdt::DotSet& clock = partition.data().clock();
   const uint64_t now_ms = partition.data().time(), repaired_ms = partition.changes.repaired_ms();
   if (!clock.covers(cursor.shown) && !canary("feed_never_behind"))
@@ -442,9 +452,15 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
   const bool has_moved = std::exchange(cursor.node, server) != server;
   if (has_moved) cursor.reordered = clock;
   rewind_expiries(cursor.expiries, partition.data(), has_moved);
-  ChangeWalk walk(node, partition, query, cursor, page);
+  const uint64_t scope = feed_scope(node.topology.digest, partition.id, query.prefix, query.database);
+  const bool has_upgraded = sends_extents && std::exchange(cursor.scope, scope) != scope;
+  if (!sends_extents && node.compatibility.allows(Feature::extents))
+    cursor.scope = scope ^ kScopeOfOlderReader;
+  ChangeWalk walk(node, partition, query, cursor, page, sends_extents);
   if (query.cursor.empty())
     page.reset = ResetCause::start;
+  else if (has_upgraded)
+    page.reset = ResetCause::synced;
   else if (has_other_times)
     page.reset = ResetCause::clock;
   else if (repaired_ms > cursor.repairs_ms && !canary("feed_ignores_repairs"))
@@ -484,7 +500,8 @@ Result<Response> page_of_changes(const NodeState& node, Partition& partition, co
   if (const Status still = check_is_not_merging(partition); !still) return still.error();
   query->page_size = grown_page_size(query->page_size, *cursor, partition.data().clock());
   partition.tell_time();  // Readers need the present time even if no key of the partition expires.
-  Result<ChangePage> page = read_changes(node, partition, *query, std::move(*cursor));
+  Result<ChangePage> page =
+      read_changes(node, partition, *query, std::move(*cursor), reads_extents(request.key));
   if (!page) return page.error();
   ++partition.changes.served.pages;
   if (page->reset > ResetCause::start) ++partition.changes.served.resets;

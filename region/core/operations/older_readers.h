@@ -1,0 +1,24 @@
+#pragma once
+// Programs before format 15 cannot read strings in extents. Dumps and the change feed send them such a string
+// whole, if it fits into one value.
+
+#include "crdt/replica/extent_string.h"
+#include "crdt/replica/piece_type.h"
+
+namespace atolldb::region {
+
+// `reader` is one of the program's routing_keys().
+inline bool reads_extents(KeyView reader) {
+  return !reader.starts_with("atoll:dump:") && !reader.starts_with("atoll:dump9:");
+}
+
+inline bool fits_one_value(const crdt::KeyState& key) {
+  const auto string = crdt::ExtentString::shown_by(key);
+  return string && string->length() <= crdt::kValueBytesMax;
+}
+
+inline crdt::Row row_of_whole_string(const crdt::KeyState& key) {
+  return crdt::piece_type(crdt::Type::string).held(crdt::with_expanded_heads(key), crdt::string_row());
+}
+
+}  // namespace atolldb::region
