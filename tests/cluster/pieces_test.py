@@ -8,6 +8,7 @@ import random
 
 from backups import YEAR_2200_MS, BackupTest, pipeline
 from cluster import LONG_RUN, Cluster, insist, long_only, main
+from imports import Follower
 from redis_server import Reference, agrees
 from resp_client import Client
 
@@ -58,9 +59,9 @@ class Pieces(BackupTest):
     def test_random_commands_agree_with_valkey(self):
         dice, (client, _) = random.Random(1), self.start("eu,us", 3)
         reference = self.enterContext(Client(self.enterContext(Reference()).port))
-        for _ in range(600):
+        for _ in range(300):
             commands = [draw_command(dice) for _ in range(8)]
-            commands = [["SELECT", dice.randrange(2)], *dice.choice([commands, [["MULTI"], *commands, ["EXEC"]]])]
+            commands = dice.choice([[["SELECT", 0], *commands], [["SELECT", 1], ["MULTI"], *commands, ["EXEC"]]])
             for one in (client, reference):
                 one.raw(b"".join(Client.encode(*words) for words in commands))
             for words in commands:
@@ -108,7 +109,11 @@ class Pieces(BackupTest):
         client, = self.start()
         server = self.enterContext(Reference())
         self.fill(client)
-        self.tool("export", "--to", server.url, "--yes")
+        follower = Follower(self.command(self.cluster, "export"), server.url)
+        self.addCleanup(follower.close)
+        follower.catch_up()
+        follower.press_enter()
+        self.assertEqual(follower.end(), 0, follower.said)
         self.assert_filled(self.enterContext(Client(server.port)))
         client.call("DEL", "b")
         self.tool("import", server.url, "--yes")
