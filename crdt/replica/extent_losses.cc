@@ -15,6 +15,12 @@
 namespace atolldb::crdt {
 namespace {
 
+// The runs of one extent take less than twice its size, so a record stays within the size of a value.
+constexpr size_t kLostTextBytesMax = kValueBytesMax - 4 * kExtentBytes;
+constexpr BytesView kMarkOfMore = "...,";
+// If a string has more losing extents, they share their records, of which the journal keeps only a thousand.
+constexpr size_t kSeparateLosersMax = 64;
+
 using ExtentValues = std::vector<std::pair<RowName, Dot>>;
 
 void remove_extent_values(const ExtentValues& values, Delta& delta) {
@@ -43,12 +49,29 @@ std::set<uint64_t> contested_slots(const KeyRows& key, const ExtentString& strin
   return slots;
 }
 
+std::vector<ExtentLoss> losers_of(const KeyRows& key, const ExtentString& string) {
+  std::vector<ExtentLoss> separate, shared;
+  for (const uint64_t number : contested_slots(key, string)) {
+    const ExtentSlot slot = string.slot(number);
+    if (separate.size() <= kSeparateLosersMax)
+      std::ranges::move(losers_in(slot), std::back_inserter(separate));
+    for (size_t rank = 1; rank < slot.versions.size() && number >= kFirstExtentSlot; ++rank) {
+      if (shared.size() < rank) shared.emplace_back(number);
+      shared[rank - 1].add(number, slot.versions[rank]);
+    }
+  }
+  return separate.size() <= kSeparateLosersMax ? std::move(separate) : std::move(shared);
+}
+
 }  // namespace
 
 bool ExtentLoss::add(uint64_t slot, const ExtentSlot::Version& version) {
-  std::ranges::copy(version.values, std::back_inserter(values));
   Bytes& text = record_.value;
-  if (text.size() >= kJournalBytesMax) return false;
+  if (text.size() >= kLostTextBytesMax) {
+    if (!text.starts_with(kMarkOfMore)) text.insert(0, kMarkOfMore);
+    return false;
+  }
+  std::ranges::copy(version.values, std::back_inserter(values));
   if (is_empty() || record_.hlc < version.hlc)
     std::tie(record_.loser, record_.hlc) = std::tie(version.dot, version.hlc);
   end_ = std::max(end_, version.extent.end);
@@ -59,7 +82,7 @@ bool ExtentLoss::add(uint64_t slot, const ExtentSlot::Version& version) {
   };
   const BitPlane bits = version.extent.bits();
   bits.is_zero() ? add_run(0, {}) : bits.visit_runs(add_run);
-  return text.size() < kJournalBytesMax;
+  return true;
 }
 
 // Two regions may record different states of a loss, so its field includes a hash of its value.
@@ -99,7 +122,7 @@ ExtentLoss loss_of_whole(const KeyState& key, const ExtentString& string) {
 ExtentLoss surplus_of(const ExtentString& string) {
   ExtentLoss loss;
   string.walk_surplus([&](const ExtentSlot& slot) {
-    loss.add(slot.number, slot.versions.front());
+    if (!loss.add(slot.number, slot.versions.front())) return false;
     if (offset_of_slot(slot.number) < string.length()) loss.values.clear();  // The last extent stays.
     return true;
   });
@@ -157,14 +180,12 @@ void ExtentLosses::journal_all(Delta& delta) const {
   const auto journal = [&](const std::vector<ExtentLoss>& losses) {
     for (const ExtentLoss& loss : losses) {
       const JournalRecord record = loss.record();
-      if (bytes < 2 * kJournalBytesMax && written.insert(name_of(record)).second)
-        loss.journal(delta, until_ms);
+      if (bytes < 3 * kValueBytesMax && written.insert(name_of(record)).second) loss.journal(delta, until_ms);
       bytes += record.value.size() + kExtentBytes;
     }
   };
   journal(at(kReachSlot));
-  for (const ExtentString& string : strings_)
-    for (const uint64_t slot : contested_slots(key_, string)) journal(losers_in(string.slot(slot)));
+  for (const ExtentString& string : strings_) journal(losers_of(key_, string));
 }
 
 void unite_parts(Delta& delta) {
@@ -212,8 +233,7 @@ void remove_layers_of_heads(const KeyState& key, const Row& string, Delta& delta
     const ExtentString removed(key, *head);
     const bool is_hidden = head != winning_head(key.string()) && removed.length() > kValueBytesMax;
     (is_hidden ? loss_of_whole(key, removed) : surplus_of(removed)).journal(delta, head->until_ms);
-    for (const uint64_t slot : contested_slots(key, removed))
-      for (const ExtentLoss& loser : losers_in(removed.slot(slot))) loser.journal(delta, head->until_ms);
+    for (const ExtentLoss& loser : losers_of(key, removed)) loser.journal(delta, head->until_ms);
   }
   ExtentString(key, std::move(layers)).walk(kReachSlot, kLastSlot, [&delta](const ExtentSlot& slot) {
     remove_slot(slot, delta);

@@ -23,7 +23,7 @@ class ExtentLoss {
  public:
   // `place` is the slot under which the loss is listed.
   explicit ExtentLoss(uint64_t place = kReachSlot) : place_(place) {}
-  // Returns whether the journal has room for more.
+  // Returns false, and marks the record as partial, if the record has no room for the slot.
   bool add(uint64_t slot, const ExtentSlot::Version& version);
   bool is_empty() const { return record_.loser.counter == 0; }
   // Requires: the loss is not empty.
@@ -42,7 +42,7 @@ class ExtentLoss {
 std::vector<ExtentLoss> losers_in(const ExtentSlot& slot);
 // If the string exceeds one record, its rest becomes an orphan when this loss is removed.
 ExtentLoss loss_of_whole(const KeyState& key, const ExtentString& string);
-// Removing the result removes the whole surplus, even if its record holds only a part.
+// The result holds as much of the surplus as fits into one record.
 ExtentLoss surplus_of(const ExtentString& string);
 
 // A *place* is the slot of a losing extent, or kReachSlot for all other losses.

@@ -122,6 +122,10 @@ void ExtentWriter::lengthen(uint64_t length) {
         loser.journal(delta_, until_ms_);
         loser.remove(delta_);
       }
+      // A surplus that exceeds its record stays listed, as far as the string does not reach it.
+      if (offset_of_slot(slot.number) < length_)
+        for (const auto& [row, dot] : slot.versions.front().values)
+          delta_.parts.emplace_back(Part{.name = row}).extra.insert(dot);
       return true;
     });
   if (open(slot_at(before)).extent.end > before) change(slot_at(before));
@@ -199,25 +203,52 @@ void ExtentWriter::add_head() {
   std::ranges::move(removal.parts, std::back_inserter(delta_.parts));
 }
 
-// No SET can resolve the conflicts of a string that exceeds one value, so its next write moves them to the
-// journal.
+// A write replaces the losing values, which could otherwise show after the string has expired. A value with
+// the string's expiry time stays, because the head may have its TTL from that value.
 void ExtentWriter::journal_other_values() {
-  for (const Live& l : key_.string().live) {
-    if (l.is_head()) continue;
-    delta_.parts.emplace_back(Part{.name = string_row()}).extra.insert(l.dot);
-    Row beside;
-    for (const HeldRow& total : key_.totals())
-      std::ranges::copy(total.row.live, std::back_inserter(beside.live));
-    delta_.parts.push_back(journal_part(dot_, value_type().record(beside, l)));
-  }
-  for (const HeldRow& total : key_.totals())
-    if (!total.row.live.empty())
+  if (!value_type().in_conflict(key_) || canary("write_in_place_keeps_losers")) return;
+  const Live& winner = *winning_head(key_.string());
+  const auto goes = [&](const Live& l) {
+    return l.dot != winner.dot && !are_of_one_family(l, winner) &&
+           (until_ms_ == kNever || l.until_ms != until_ms_);
+  };
+  Row totals;
+  for (const HeldRow& total : key_.totals()) {
+    std::ranges::copy(total.row.live, std::back_inserter(totals.live));
+    if (std::ranges::any_of(total.row.live, goes))
       delta_.parts.push_back(
           data_type(RowTag::total).remove_row(key_, total.name, total.row, dot_, delta_.parts));
+  }
+  Delta removal = key_.begin_delta(dot_);
+  Part& kept = removal.parts.emplace_back(key_.seen_part(string_row(), key_.string()));
+  Part string{.name = string_row()};  // This part names single values, so all timers stay.
+  const std::vector<const Live*> leaders = leading_heads(key_.string());
+  for (const Live& l : key_.string().live) {
+    const auto leader =
+        std::ranges::find_if(leaders, [&l](const Live* head) { return are_of_one_family(l, *head); });
+    goes(leader != leaders.end() ? **leader : l) ? static_cast<void>(string.extra.insert(l.dot))
+                                                 : let_stand(kept, l.dot);
+  }
+  if (string.extra.empty()) return;
+  remove_layers_of_heads(key_, key_.string(), removal);
+  for (const KeyState expanded = with_expanded_heads(key_, 0); const Live& l : expanded.string().live)
+    if (string.extra.contains(l.dot))
+      delta_.parts.push_back(journal_part(dot_, value_type().record(totals, l)));
+  *find_part(removal, string_row()) = std::move(string);
+  std::ranges::move(removal.parts, std::back_inserter(delta_.parts));
 }
 
 std::optional<Delta> ExtentWriter::finish() {
   if (!has_changes_) return std::nullopt;
+  // A concurrent APPEND changes the last extent, too. Its tail must lose if its bytes lose.
+  if (const auto last = open_.find(slot_at(length_));
+      length_ % kExtentBytes != 0 && last != open_.end() && last->second.is_changed &&
+      last->second.extent.line.stamp != 0 && key_.replica().origin().regions > 1 &&
+      !canary("tail_wins_without_bytes")) {
+    Extent& tail = change(kTailSlot);
+    tail.line = last->second.extent.line;
+    tail.end = length_;
+  }
   std::erase_if(open_, [](const auto& slot) { return !slot.second.is_changed; });
   for (size_t at = 0; at < converted_.size(); at += kExtentBytes)
     if (!open_.contains(slot_at(at)))
@@ -226,7 +257,7 @@ std::optional<Delta> ExtentWriter::finish() {
     add_parts(open_.begin()->second.stored, open_.begin()->second.extent);
   if (head_)
     add_head();
-  else if (length_ > kValueBytesMax)
+  else
     journal_other_values();
   unite_parts(delta_);
   return std::move(delta_);

@@ -243,6 +243,31 @@ class ExtentHistory : ExtentRegions {
     settle();
     expect(is_in_conflict(base_ + "more"), "one record of a losing string replaces another");
   }
+  void write_meets_losers() {
+    for (const Request& loser : {of(Op::set, "old"), of(Op::append, base_)}) {
+      race({of(Op::del)}, {of(Op::set, "old"), loser}, {of(Op::set, "a"), bit(0), expire(100)});
+      const size_t listed = conflicts().size();
+      run(0, {bit(9)});
+      expect(layers() == 1 && conflicts().size() == listed,
+             "a write does not move a losing value to the journal");
+      tick(200);
+      expect(value().empty(), "an overwritten value shows after the TTL");
+    }
+  }
+  void append_meets_range() {
+    for (const Request& write : {of(Op::setrange, "/", 4999), bit(39'999)}) {
+      race({of(Op::del), of(Op::append, base_)}, {write}, {of(Op::append, "hello")});
+      expect(value() == base_.substr(1) + "/" && is_in_conflict("hello"), "a losing APPEND leaves zeros");
+    }
+  }
+  void large_appends_meet() {
+    race({of(Op::append, base_)}, {of(Op::append, Bytes(100'000, 'A'))},
+         {of(Op::append, Bytes(9'000'000, 'B'))});
+    run(0, {of(Op::del)});
+    int64_t kept = 0;
+    for (const crdt::Conflict& conflict : conflicts()) kept += std::ranges::count(conflict.value, 'B');
+    expect(kept == 9'000'000 && conflicts().size() == 2, "the journal lacks a part of a large APPEND");
+  }
   void costs_stay_small() {
     const auto bytes_sent = [this] { return crdt::encode(sites_[1].inbox.back()).size(); };
     run(0, {bit(UINT32_MAX)});
@@ -421,6 +446,9 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::context_meets_write,
                                 &H::restores_meet,
                                 &H::costs_stay_small,
+                                &H::write_meets_losers,
+                                &H::append_meets_range,
+                                &H::large_appends_meet,
                                 &H::writes_overtake_restore,
                                 &H::loser_is_journalled_twice,
                                 &H::older_nodes_get_whole_strings};

@@ -24,6 +24,7 @@ std::optional<LostExtents> parse_lost_extents(BytesView text) {
     text.remove_prefix(std::min(text.size(), digits.size() + 1));
     return static_cast<uint64_t>(parse_integer(digits).value_or(-1));
   };
+  if (text.starts_with("...,")) text.remove_prefix(4);  // This marks the first part of a larger loss.
   LostExtents lost;
   while ((lost.length = take_decimal()) <= kBitmapBytesMax) {
     if (text.empty()) return lost;
