@@ -115,10 +115,14 @@ void bulk_load_is_slowed(uint64_t seed) {
   expect(s.is_all_done(), "a bulk load is refused");
 }
 
+// The coordinator freezes, and a stalled disk delays the election.
 void writes_meet_failover(uint64_t seed) {
   OverloadStage s(seed);
   s.world.pause(s.x);
+  s.world.set_sync_time(s.z, Duration::seconds(5));
   for (int i = 0; i < 200; ++i) s.offer(s.next_write());
+  s.serve_for(Duration::seconds(2));
+  s.world.set_sync_time(s.z, Duration::millis(1));
   s.serve_for(Duration::seconds(5));
   expect(std::ranges::none_of(s.offers, &OverloadStage::Offer::is_refused), "a failover passes for overload");
   expect(s.offers.back().is_done, "writes wait after a failover");
@@ -170,7 +174,7 @@ void link_is_full_of_replies(uint64_t seed) {
   expect(large->value.size() == OverloadStage::kValueBytes && s.is_done(write),
          "a paused key does not resume");
 
-  s.set(s.x, "large", large->value);
+  s.set(s.x, "large", Bytes(8000, 'v'));  // This reply needs no confirmation, so it leaves once it is built.
   s.world.unsent_news(s.x, s.y, 16U << 20);
   hasty.deadline_ms = 50;
   const auto late = s.start(s.y, hasty);
