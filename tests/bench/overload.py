@@ -22,7 +22,7 @@ from servers import Client, say
 from cluster import Cluster, insist, wait_until  # The module servers has added its folder to the path.
 
 FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 2, 0.25, 9000
-ONSET_SECONDS = 4  # A node begins to refuse requests within this time.
+ONSET_SECONDS = 5  # A node begins to refuse requests within this time.
 Outcomes = Dict[str, Dict[str, float]]
 
 
@@ -106,7 +106,7 @@ def main() -> None:
           "Median afterwards |\n" + "| --- " * 7 + "|")
     with Cluster(regions="eu", program=os.path.join(options.build, "atoll")) as cluster:
         wait_until("every node coordinates", lambda: all(cluster.status(n)["epochs_held"] for n in cluster.names()))
-        time.sleep(2)  # The last partitions reach their preferred nodes.
+        time.sleep(6)  # The last partitions reach their preferred nodes.
         faults = [fault for name in options.loads
                   for fault in Bench(cluster, options.build, WORKLOADS[name]).run(options.seconds)]
     if faults:

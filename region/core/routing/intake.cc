@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/operations/reply_sizes.h"
+#include "region/request/refusal_pace.h"
 
 namespace atolldb::region {
 
@@ -111,6 +112,11 @@ void Intake::serve_oldest(Instant now) {
   const bool is_timed = first.deferred.deferral == Deferral::timed, is_late = is_timed && now > first.until;
   if (is_timed && !is_late) first.deferred.request.deadline_ms -= static_cast<uint32_t>(waited.as_millis());
   dequeue(*oldest, oldest->waiters.begin(), is_late);
+  // An overloaded queue refuses one request for every two that it serves.
+  const auto next = oldest->waiters.begin();
+  if (next != oldest->waiters.end() && next->deferred.deferral != Deferral::wait &&
+      oldest->watch.refuses(now, now - next->since) && work_.prng.below(2) == 0)
+    dequeue(*oldest, next, true);
 }
 
 std::optional<DeferredRequest> Intake::take(Instant now) {
@@ -126,16 +132,22 @@ void Intake::tick() {
   const Instant now = node_.now.monotonic;
   work_.answers.tick(now);
   work_.writes.tick(now, node_.peers.distance());
-  for (Queue& queue : queues_)
+  const auto wait_of = [now](const Waiter& waiter) { return now - waiter.since; };
+  for (Queue& queue : queues_) {
+    if (queue.waiters.empty()) continue;
+    // Refusing a large read costs next to nothing in comparison with its reply.
+    const Duration unpaced =
+        &queue == &queues_[large_read] ? Duration{} : wait_of_unpaced_refusals(queue.waiters, wait_of);
     for (auto next = queue.waiters.begin(); next != queue.waiters.end();) {
       const auto waiter = next++;
       if (waiter->deferred.deferral == Deferral::wait && !canary("half_done_command_refused")) continue;
-      const Duration waited = now - waiter->since;
-      const bool is_excess = queue.watch.refuses(now, waited) ||
+      const Duration waited = wait_of(*waiter);
+      const bool is_excess = (waited >= unpaced && queue.watch.refuses(now, waited)) ||
                              (canary("stall_is_overload") && waited >= OverloadWatch::kLongWait);
       if (is_excess) queue.watch.note_refused(now, queue.clients);
       if (is_excess || now > waiter->until) dequeue(queue, waiter, true);
     }
+  }
 }
 
 }  // namespace atolldb::region

@@ -6,6 +6,9 @@
 #include <cstring>
 #include <span>
 
+#include "region/io/os/clock.h"
+#include "region/request/refusal_pace.h"
+
 namespace atolldb::region {
 namespace {
 
@@ -104,12 +107,20 @@ void RespTurns::begin_round(const RespPeers& peers, Instant now) {
 void RespTurns::refuse_late(const RespPeers& peers, Instant now,
                             const std::function<bool(RespPeer&)>& refuse) {
   constexpr size_t kLookedAtMax = 256;  // in one iteration of the event loop
+  constexpr Duration kRefusalsFor = Duration::micros(400);
+  if (ready_.empty()) return;
+  const Duration unpaced = wait_of_unpaced_refusals(ready_, [&](const RespPeer::Name& name) {
+    const RespPeer* peer = peers.find(name);
+    return peer != nullptr ? now - peer->ready_since : Duration{};
+  });
+  const Duration until = monotonic_time() + kRefusalsFor;
   const size_t end = std::min(ready_.size(), passed_ + kLookedAtMax);
   for (size_t i = passed_; i < end; ++i) {
     RespPeer* peer = peers.find(ready_[i]);
     if (peer == nullptr) continue;
-    watch_.note_served(now, now - peer->ready_since, ready_.size());
-    if (!watch_.refuses(now, now - peer->ready_since)) return;
+    const Duration waited = now - peer->ready_since;
+    watch_.note_served(now, waited, ready_.size());
+    if (!watch_.refuses(now, waited) || (waited < unpaced && monotonic_time() >= until)) return;
     if (!refuse(*peer)) continue;
     const auto at = ready_.begin() + static_cast<ptrdiff_t>(i);
     std::rotate(ready_.begin() + static_cast<ptrdiff_t>(passed_++), at, at + 1);
