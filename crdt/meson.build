@@ -41,9 +41,10 @@ crdt_with_canaries = files(
   'types/strings/strings.cc',
   'types/zsets/zset_writes.cc',
 )
+# Meson 1.0 cannot put a library into libatoll.a if its last batch is exactly full, so this batch is larger.
 crdt_with_canaries_lib = static_library('crdt_with_canaries', crdt_with_canaries,
   include_directories: root_inc,
-  override_options: batch_options,
+  override_options: command_batch_options,
   dependencies: [xxhash_dep])
 crdt_lib = static_library('crdt',
   'base/redis_reply.cc',
