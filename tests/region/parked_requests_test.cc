@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "region/core/operations/reply_sizes.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;
@@ -74,6 +75,37 @@ TEST_CASE("parked requests: a read has to wait for large replies, only its key w
   at.parked.retry([](Job& job) { return job.to.turn == 1 ? Placed::answers : Placed::yes; });
   CHECK_FALSE(at.parked.blocked_by(at.job(4)));
   CHECK(at.retry() == Turns{1, 3});
+}
+
+TEST_CASE("parked requests: a write comes back, a later read of its key stays behind it", "[region]") {
+  Parked at;
+  Job write = at.job(1), read = at.job(2);
+  write.request = {.op = Op::set, .key = Key("k", 0)};
+  read.key_hash = at.topology.placement.place(write.request.key).hash;
+  at.parked.add(std::move(read), Placed::answers);
+  at.parked.add(region::job_of(at.topology.placement, {write.to, write.request, write.deadline}));
+  at.parked.retry([](Job& job) { return job.to.turn == 1 ? Placed::no_room : Placed::yes; });
+  CHECK(at.retry() == Turns{1, 2});
+}
+
+TEST_CASE("parked requests: a partition is retried, its paused keys are retried too", "[region]") {
+  Parked at;
+  at.parked.add(at.job(1), Placed::answers);
+  at.parked.add(at.job(2, 1), Placed::answers);
+  at.parked.add(at.job(3, 0, at.second), Placed::answers);
+  at.parked.retry(PartitionId{0}, false, [](Job&) { return Placed::yes; });
+  CHECK(at.retry() == Turns{2, 3});
+}
+
+TEST_CASE("parked requests: a dump waits for large replies, polls and frontiers do not", "[region]") {
+  Parked at;
+  Job dump = at.job(1), poll = at.job(2);
+  dump.request.op = Op::dump;
+  poll.request.op = GENERATE(Op::track, Op::frontier);
+  CHECK_FALSE(region::has_small_reply(at.node, at.partition, dump.request));
+  CHECK(region::has_small_reply(at.node, at.partition, poll.request));
+  at.parked.add(std::move(dump), Placed::answers);
+  CHECK_FALSE(at.parked.blocked_by(poll));
 }
 
 TEST_CASE("parked requests: one is handed back while it is placed, it is not tried again at once",

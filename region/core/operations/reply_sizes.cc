@@ -25,6 +25,8 @@ std::optional<size_t> measure_key(const NodeState& node, const Partition& partit
 
 bool has_small_reply(const NodeState& node, const Partition& partition, const Request& read) {
   constexpr size_t kSmallKeyBytesMax = 4U << 10;
+  // Polls, frontiers and watches return no values.
+  if (info_of(read.op).site == OpSite::coordinator) return !runs_on_draft(read.op);
   return info_of(read.op).site == OpSite::value && !canary("small_read_waits_for_large") &&
          measure_key(node, partition, read.key).value_or(SIZE_MAX) < kSmallKeyBytesMax;
 }

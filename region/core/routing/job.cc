@@ -49,6 +49,15 @@ KeyPlace locate_request(const Placement& placement, const Request& request) {
   return {placement.partition_of(hash ? *hash : 0), 0};
 }
 
+Job job_of(const Placement& placement, Effects::Returned&& returned) {
+  const KeyPlace place = locate_request(placement, returned.request);
+  return {.to = std::move(returned.to),
+          .request = std::move(returned.request),
+          .deadline = returned.deadline,
+          .partition = place.partition,
+          .key_hash = place.hash};
+}
+
 ConnectionKey connection_key(const Job& job) {
   const Bytes& name = job.to.client;
   return {is_ordered(job) ? name.substr(0, name.size() - kRequestBytes) : Bytes(), job.request.key};

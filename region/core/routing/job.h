@@ -43,6 +43,8 @@ struct Job {
 
 // Returns the request's partition and key hash. The hash is 0 for a request that is routed by its cursor.
 KeyPlace locate_request(const Placement& placement, const Request& request);
+// Returns the job for a request that a coordinator has handed back.
+Job job_of(const Placement& placement, Effects::Returned&& returned);
 
 // The connection and the key of a request. Requests that have both in common are carried out in their order.
 using ConnectionKey = std::pair<Bytes, Key>;

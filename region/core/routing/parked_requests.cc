@@ -85,7 +85,12 @@ void ParkedRequests::retry(const Place& place) {
 }
 
 void ParkedRequests::retry(PartitionId partition, bool weak, const Place& place) {
-  while (retry_first({partition, {NodeNumber{}, weak}}, place)) continue;
+  const Lane shared{partition, {NodeNumber{}, weak}}, last{partition, {NodeNumber{}, weak, UINT64_MAX}};
+  for (auto next = lanes_.lower_bound(shared); next != lanes_.end() && next->first <= last;) {
+    const Lane lane = next->first;
+    while (retry_first(lane, place)) continue;
+    next = lanes_.upper_bound(lane);
+  }
 }
 
 // Retries the oldest request of one queue ("lane"). Returns false if the queue is empty or still blocked.

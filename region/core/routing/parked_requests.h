@@ -46,8 +46,10 @@ class ParkedRequests {
   };
   using Lane = std::pair<PartitionId, Source>;
   static Lane shared_lane_of(const Job& job) { return {job.partition, {job.to.via, job.to.weak}}; }
+  // Requests without a key wait only for requests of the same operation.
   static Lane key_lane_of(const Job& job) {
-    return {job.partition, {job.to.via, job.to.weak, job.key_hash | 1}};
+    const uint64_t key = job.key_hash != 0 ? job.key_hash : 2 * static_cast<uint64_t>(job.request.op);
+    return {job.partition, {job.to.via, job.to.weak, key | 1}};
   }
   std::map<uint64_t, Job>& open_lane(const Job& job);
 

@@ -207,11 +207,7 @@ void Router::take_returned() {
       kept->unsure ? unsure_.wait(std::move(*kept)) : park_or_hold(std::move(*kept));
       continue;
     }
-    Job job;
-    job.partition = locate_request(node_.topology.placement, one.request).partition;
-    job.to = std::move(one.to);
-    job.request = std::move(one.request);
-    job.deadline = one.deadline;
+    Job job = job_of(node_.topology.placement, std::move(one));
     if (std::exchange(job.to.unsure, false)) {
       job.named = true;
       unsure_.wait(std::move(job));
