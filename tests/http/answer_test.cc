@@ -415,6 +415,9 @@ TEST_CASE("http answer: a resolved conflict, keeps the key's deadline") {
   CHECK(header(resolved, "Atoll-Idempotency") == "ignored");
   REQUIRE(node.asked.size() == 4);
   for (const size_t write : {2u, 3u}) CHECK(node.asked[write].expiry.kind == region::Expiry::Kind::keep);
+  // The status 503 would deny the effect of the first write.
+  node.responses = {found, siblings, done(), failed(Outcome::rejected, Errc::busy)};
+  CHECK(node.call(call).status == 504);
 }
 
 TEST_CASE("http answer: a full disk, only a removal goes on without its reply record") {

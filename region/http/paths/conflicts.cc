@@ -224,7 +224,12 @@ Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict,
   if (!types || !resolution.replaces_all) return no_content();
   over_types.op = Op::set;
   over_types.args.clear();
-  const Response over = exchange.door.ask(std::move(over_types));
+  Response over = exchange.door.ask(std::move(over_types));
+  if (over.outcome ==
+      region::Outcome::rejected) {  // A rejection would tell the caller that nothing has changed.
+    over.outcome = region::Outcome::unknown;
+    over.message = "the value was written, but the key's hidden collection was not removed: " + over.message;
+  }
   return failed(over) ? failure(over) : no_content();
 }
 
