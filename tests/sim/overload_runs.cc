@@ -151,11 +151,12 @@ void large_reads_take_turns(uint64_t seed) {
   s.get(s.y, "0");
   s.world.slow_down(s.x, s.y, 64U << 20);
   for (int i = 0; i < 10; ++i) s.offer(ReplicaStage::request(region::Op::get, std::to_string(i % 2)));
-  expect(s.most_in_flight == 4, "more replies are built than can be delivered");
+  expect(s.most_in_flight == 1, "several large replies are built together");
   s.offer(ReplicaStage::request(region::Op::get, "key"));
   expect(s.offers.back().begun.has_value(), "a small read waits for admission");
   s.serve_for(Duration::seconds(2));
   expect(s.is_all_done(), "a large read fails");
+  expect(s.most_in_flight <= 4, "more replies are built than can be delivered");
 }
 
 void link_is_full_of_replies(uint64_t seed) {

@@ -130,7 +130,7 @@ std::optional<DeferredRequest> Intake::take(Instant now) {
 
 void Intake::tick() {
   const Instant now = node_.now.monotonic;
-  work_.answers.tick(now);
+  work_.answers.tick(now, node_.topology.is_stretched());
   work_.writes.tick(now, node_.peers.distance());
   const auto wait_of = [now](const Waiter& waiter) { return now - waiter.since; };
   for (Queue& queue : queues_) {

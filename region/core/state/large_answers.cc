@@ -8,6 +8,10 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kReservedReplyBytesMax = 16U << 20;
+// Reads that begin together are answered in one event, for which small requests wait. Beyond this size, a
+// further read therefore begins only if the latest read is late, or if reads have to cross long links.
+constexpr size_t kReplyBytesOfEventMax = 4U << 20;
+constexpr Duration kLargeReadLateAfter = Duration::millis(50);
 // A read that takes longer probably waits for a lock or a failover, and must not hold up other reads.
 constexpr Duration kReplyReservedFor = Duration::seconds(1);
 // The Redis port drops large replies beyond 256 MiB. One connection can fill only about half of that.
@@ -27,12 +31,15 @@ std::optional<size_t> LargeAnswers::known_size(uint64_t read) const {
 
 bool LargeAnswers::has_room() const {
   const bool awaits_readers = unread_ >= kUnreadReplyBytesMax && ticked_ - last_read_ < kReadersAwaitedFor;
-  return (reserved_ < kReservedReplyBytesMax && !awaits_readers) || canary("large_reads_have_no_window");
+  const bool may_overlap = is_stretched_ || ticked_ - last_reserved_ >= kLargeReadLateAfter;
+  const size_t most = may_overlap ? kReservedReplyBytesMax : kReplyBytesOfEventMax;
+  return (reserved_ < most && !awaits_readers) || canary("large_reads_have_no_window");
 }
 
 void LargeAnswers::reserve(Instant now, uint64_t turn, size_t bytes) {
   reservations_[turn] = {bytes, now + kReplyReservedFor};
   reserved_ += bytes;
+  last_reserved_ = now;
 }
 
 void LargeAnswers::note_reply(const ReplyTo& to, std::optional<size_t> bytes) {
@@ -47,7 +54,8 @@ void LargeAnswers::note_reply(const ReplyTo& to, std::optional<size_t> bytes) {
   sizes_[to.load.id % kKnownReplySizes] = {to.load.id, *bytes};
 }
 
-void LargeAnswers::tick(Instant now) {
+void LargeAnswers::tick(Instant now, bool is_stretched) {
+  is_stretched_ = is_stretched;
   ticked_ = now;
   if (std::exchange(unread_before_, unread_) != unread_) last_read_ = now;
   while (!reservations_.empty() && reservations_.begin()->second.until <= now)

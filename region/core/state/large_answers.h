@@ -2,11 +2,9 @@
 // Accounts for the large replies that a node has built or expects, and that have not been delivered (rule
 // 77). A node that builds hundreds of megabytes at once is silent meanwhile, and cannot deliver them in time.
 //
-// - The client's node remembers which reads have had large replies, and lets only a few of them run at a
-// time.
+// - The client's node remembers which reads have had large replies, and runs only a few of them at a time.
 // - A coordinator pauses the reads of large keys while many replies wait for confirmations or for a link.
-// That
-//   catches the reads whose size nobody has foreseen, and those that come from many nodes at once.
+//   That catches the reads whose size nobody has foreseen, and those that come from many nodes at once.
 
 #include <cstddef>
 #include <cstdint>
@@ -43,7 +41,7 @@ class LargeAnswers {
   void note_reply(const ReplyTo& to, std::optional<size_t> bytes);
   // Reports the bytes of replies that Redis clients have yet to read.
   void set_unread(size_t bytes) { unread_ = bytes; }
-  void tick(Instant now);
+  void tick(Instant now, bool is_stretched = false);
 
   // -- At the coordinator
 
@@ -105,7 +103,8 @@ class LargeAnswers {
   std::map<uint64_t, Reservation> reservations_;  // by turn
   size_t reserved_ = 0, unread_ = 0, unread_before_ = 0;
   size_t unexpected_bytes_ = 0, unexpected_size_ = 0;  // The first member counts for one second.
-  Instant ticked_, last_large_, last_read_, second_end_;
+  bool is_stretched_ = false;
+  Instant ticked_, last_large_, last_reserved_, last_read_, second_end_;
 };
 
 }  // namespace atolldb::region
