@@ -256,6 +256,17 @@ TEST_CASE("RESP connection: a bulk load of large values, the rest waits in the i
   CHECK(f.asked.size() == 2);
 }
 
+TEST_CASE("RESP connection: other bulk loads hold half of the room, the pipeline is short", "[resp][G9]") {
+  Fixture f;
+  Hold others(*f.node.room);
+  REQUIRE(others.grow(kTightRoomBytes));
+  for (int i = 0; i < 3; ++i) f.send({"SET", "k", Bytes(150'000, 'v')});
+  CHECK(f.asked.size() == 1);
+  f.answer(f.next(), Response());
+  CHECK(f.asked.size() == 1);
+  CHECK(f.output() == "+OK\r\n");
+}
+
 TEST_CASE("RESP connection: the node is overloaded, only a whole command may be refused", "[resp][G9]") {
   const auto deferral_of = [](const std::vector<Bytes>& words) {
     Fixture f;

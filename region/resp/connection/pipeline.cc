@@ -126,7 +126,8 @@ void Pipeline::run_command(const Command& command, const std::vector<BytesView>&
   if (!call.request) return push_done(std::move(slot));
   slot.held = Hold(*node_.room);
   if (!slot.held.grow(region::bytes_of(*call.request))) return refuse_for_memory(command);
-  slot.items = static_cast<uint32_t>(std::max(call.request->args.size(), slot.held.bytes() / kBytesOfItem));
+  const size_t unit = node_.room->bytes() < kTightRoomBytes ? kBytesOfItem : kBytesOfItemInTightRoom;
+  slot.items = static_cast<uint32_t>(std::max(call.request->args.size(), slot.held.bytes() / unit));
   items_in_flight_ += slot.items;
   slot.read = region::reads_key(call.request->op);
   slot.writes = command.has(Command::kWrite);

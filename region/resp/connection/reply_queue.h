@@ -13,6 +13,8 @@ namespace atolldb::resp {
 
 // A request with large values counts as one item for so many bytes, so a bulk load waits in its socket.
 inline constexpr size_t kBytesOfItem = 512;
+// While the commands of all connections hold this much, pipelines become shorter, so that the Room lasts.
+inline constexpr size_t kTightRoomBytes = 128U << 20, kBytesOfItemInTightRoom = 8;
 
 struct ConnectionLimits {
   ParserLimits parser;
