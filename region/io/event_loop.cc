@@ -214,6 +214,7 @@ bool EventLoop::take_ring(Now& now) {
 void EventLoop::look_at_links(Now now) {
   next_look_ = now.monotonic + kLookAtLinksEvery;
   if (!keyed_port_fault_.empty()) open_keyed_port();
+  parts_.engine.note_overload(now, parts_.http.take_overload_refusals());
   std::vector<NodeNumber> arriving;
   std::vector<wan::SlowSend> sending;
   parts_.transport.look(now.monotonic, arriving, sending);

@@ -124,9 +124,9 @@ class EventLoop {
   bool take_http(Now& now);
   void hand_over(Now now, Queue& queue);
   void hand_over(Now now, ClientServer::Accepted& accepted);
-  bool try_defer(Now now, ClientServer::Accepted& accepted);
+  bool try_defer(Now now, ClientServer::Accepted& accepted, std::optional<Instant> since = {});
   void take_deferred(Now& now);
-  void begin_deferred(Now now, ClientServer::Accepted& accepted);
+  void begin_deferred(Now now, ClientServer::Accepted& accepted, Instant since);
   void refuse_deferred(Now now, const ClientServer::Accepted& accepted);
   void count_refused(Now now, const std::vector<Op>& refused);
   void refuse(const node::ClientId& client, uint64_t correlation, const Error& why, Instant now);

@@ -10,15 +10,15 @@
 namespace atolldb::region {
 
 // Returns false if the request has to begin although there is no room.
-bool EventLoop::try_defer(Now now, ClientServer::Accepted& accepted) {
+bool EventLoop::try_defer(Now now, ClientServer::Accepted& accepted, std::optional<Instant> since) {
   const node::ClientId& client = accepted.client;
   const bool is_resp = RespServer::is_own(client);
   const Deferral deferral = is_resp ? parts_.resp.suspend(client) : Deferral::timed;
   if (deferral == Deferral::none) return false;
   const uint64_t connection =
       is_resp || HttpServer::is_own(client) ? 0 : server_of(client).connection_of(client);
-  parts_.engine.defer(
-      now, {client.route, std::move(accepted.request), accepted.who, accepted.from, deferral, connection});
+  parts_.engine.defer(now, {client.route, std::move(accepted.request), accepted.who, accepted.from, deferral,
+                            connection, since});
   return true;
 }
 
@@ -31,18 +31,18 @@ void EventLoop::take_deferred(Now& now) {
     ClientServer::Accepted accepted{
         {std::move(next->route)}, std::move(next->request), next->who, std::move(next->from)};
     if (RespServer::is_own(accepted.client)) parts_.resp.resume(accepted.client);
-    next->is_refused ? refuse_deferred(now, accepted) : begin_deferred(now, accepted);
+    next->is_refused ? refuse_deferred(now, accepted) : begin_deferred(now, accepted, *next->since);
     if (system_now().monotonic - now.monotonic >= kDeferredFor) return;
   }
 }
 
 // A Redis connection goes on with its share of requests, so that their replies can leave together.
-void EventLoop::begin_deferred(Now now, ClientServer::Accepted& accepted) {
+void EventLoop::begin_deferred(Now now, ClientServer::Accepted& accepted, Instant since) {
   const node::ClientId client = accepted.client;
   if (server_of(client).may_begin(client)) hand_over(now, accepted);
   if (!RespServer::is_own(client)) return;
   while (!parts_.engine.has_much_output() && parts_.resp.take_request_of(client, accepted))
-    if (!parts_.engine.must_defer(accepted.request, true) || !try_defer(now, accepted))
+    if (!parts_.engine.must_defer(accepted.request, true) || !try_defer(now, accepted, since))
       hand_over(now, accepted);
 }
 

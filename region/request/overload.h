@@ -1,10 +1,10 @@
 #pragma once
 // Defines which requests may wait at their node before they begin, and when a queue of such requests refuses
-// them (docs/internals/replication.md, rule 77). As in CoDel (Nichols and Jacobson, 2012), the sign of
-// overload is a long wait that persists, and not a long queue.
+// them (docs/internals/replication.md, rule 77). As in CoDel (Nichols and Jacobson, 2012), only a wait that
+// persists is a sign of overload.
 
-#include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "crdt/base/time.h"
@@ -22,7 +22,7 @@ bool may_be_deferred(const Request& request);
 // Says what a node may do with a request for which it has no capacity.
 enum class Deferral : uint8_t {
   none,       // The request begins at once.
-  wait,       // The request waits, and is never refused, because its command may be half done.
+  wait,       // The request waits, and is never refused, because it is part of a command or bulk load.
   refusable,  // The request waits, and its timeout starts when it begins.
   timed,      // The request is refusable, and its client's timeout is already running.
 };
@@ -34,36 +34,35 @@ struct DeferredRequest {
   std::string from = {};
   Deferral deferral = Deferral::refusable;
   uint64_t connection = 0;  // This is set for the C++ library, which can have many deferred requests.
+  // This is the start of the wait. A caller sets it if the request has waited behind another deferred
+  // request.
+  std::optional<Instant> since = {};
   bool is_refused = false;  // This is set when the request leaves its queue.
 };
 
-// Judges one queue that is served in the order of arrival.
+// Judges one queue in which connections wait in the order of their arrival. The queue becomes overloaded if
+// it has been late for a whole period, and would need two more periods for the waiting connections. Their
+// requests would then come close to the default timeout. Any smaller load is only slowed down.
 class OverloadWatch {
  public:
-  static constexpr Duration kLongWait = Duration::seconds(1);
+  static constexpr Duration kLongWait = Duration::seconds(1), kPeriod = Duration::seconds(2);
   // Fewer clients are only slowed down, however much each of them sends.
   static constexpr size_t kClientsMin = 64;
 
-  // Records that a request begins after its wait, while `clients` are in the queue. A pause between two such
-  // calls counts only in part, so that a stall or a failover does not pass for overload.
-  void note_served(Instant now, Duration waited, size_t clients) {
-    if (waited < kLongWait || clients < kClientsMin) return;
-    late_for_ = now - last_late_ > kLasts ? Duration{} : late_for_ + std::min(now - last_late_, kPauseMax);
-    last_late_ = now;
-  }
+  // Records that `served` connections have had their turn, while `clients` are in the queue.
+  void note_served(Instant now, Duration waited, size_t clients, size_t served = 1);
+  void note_refused() { ++refused_; }
   bool refuses(Instant now, Duration waited) const {
-    return waited >= kLongWait && late_for_ >= kLasts && now - last_late_ <= kLasts;
+    return is_overloaded_ && waited >= kLongWait && now - last_served_ <= kPeriod;
   }
-  // Refusals shorten the waits, so they keep the state of overload alive.
-  void note_refused(Instant now, size_t clients) {
-    if (clients >= kClientsMin) last_late_ = now;
-  }
+  // Returns whether the last period has ended with long waits, even if nothing is refused.
+  bool is_behind() const { return is_behind_; }
 
  private:
-  static constexpr Duration kLasts = Duration::seconds(2), kPauseMax = Duration::millis(250);
-
-  Duration late_for_;
-  Instant last_late_{INT64_MIN / 2};
+  Duration elapsed_;  // This member and both counts describe the present period.
+  size_t served_ = 0, refused_ = 0;
+  Instant last_served_{INT64_MIN / 2};
+  bool is_overloaded_ = false, is_behind_ = false;
 };
 
 }  // namespace atolldb::region

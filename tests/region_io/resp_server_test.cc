@@ -125,21 +125,34 @@ TEST_CASE("Redis port: a request is deferred, its connection submits nothing unt
 
 TEST_CASE("Redis port: many clients wait for their turn, they get BUSY if that lasts, but not for a stall",
           "[region]") {
-  Rig rig({}, OverloadWatch::kClientsMin);
+  constexpr size_t kClients = 2 * OverloadWatch::kClientsMin;
+  Rig rig({}, kClients);
   rig.frozen = rig.now();
   rig.turn_max = 0;
   std::deque<Client> clients;
-  while (clients.size() < OverloadWatch::kClientsMin) clients.emplace_back(rig).send("SET a 1\r\n");
-  REQUIRE(rig.eventually([&] { return rig.server->is_crowded(); }));
-  const auto refused_after = [&](Duration time) {
+  while (clients.size() < kClients) clients.emplace_back(rig).send("SET a 1\r\n");
+  REQUIRE(rig.eventually([&] { return rig.server->figures().commands == kClients; }));
+  const auto refused_after = [&](Duration time) {  // One client is served first.
     rig.later = rig.later + time;
-    rig.server->tick(rig.now());
+    ClientServer::Accepted served;
+    REQUIRE(rig.server->take_request(served));
+    rig.server->flush(rig.now());
     return rig.server->refuse_excess().size();
   };
   CHECK(refused_after(Duration::seconds(10)) == 0);
   for (int i = 0; i < 19; ++i) CHECK(refused_after(Duration::millis(100)) == 0);
-  CHECK(refused_after(Duration::millis(100)) == clients.size());
+  CHECK(refused_after(Duration::millis(100)) == kClients - 21);
   CHECK(rig.eventually([&] { return clients.back().got().starts_with("-BUSY this node is overloaded"); }));
+}
+
+TEST_CASE("Redis port: a request of a long pipeline is deferred, it may not be refused", "[region]") {
+  Rig rig;
+  Client client(rig);
+  std::string commands;
+  for (int i = 0; i < 500; ++i) commands += "SET a 1\r\n";
+  client.send(commands);
+  REQUIRE(rig.eventually([&] { return rig.server->figures().input_bytes == commands.size(); }));
+  CHECK(rig.server->suspend(rig.requests.at(0).client) == Deferral::wait);
 }
 
 TEST_CASE("RESP port: full, whoever sends no more gives their place to somebody who comes", "[region]") {

@@ -96,6 +96,9 @@ void writes_exceed_capacity(uint64_t seed) {
     expect(one.is_done || one.is_refused, "a write fails, or waits two seconds after the load");
     expect(one.is_done || one.deferral != Deferral::wait, "a command is refused halfway");
     expect(one.is_done || s.held(s.x, one.key).empty(), "a refused write has an effect");
+    const bool is_at_onset = one.offered - s.offers.front().offered < Duration::seconds(3);
+    expect(one.is_done || *one.ended - one.offered < Duration::millis(is_at_onset ? 2500 : 1200),
+           "BUSY comes late");
     if (one.begun)
       expect(std::exchange(latest, *one.begun) <= *one.begun, "a write overtakes an earlier write");
   }
@@ -103,16 +106,42 @@ void writes_exceed_capacity(uint64_t seed) {
   expect(s.total("elections") == elections, "the load causes an election");
 }
 
-// One connection keeps two seconds of work waiting.
+// One connection submits nine seconds of work.
 void bulk_load_is_slowed(uint64_t seed) {
   OverloadStage s(seed);
   s.world.slow_down(s.y, s.x, OverloadStage::kLinkBytesASecond);
+  for (int i = 0; i < 600; ++i) s.offer(s.next_write(), region::Deferral::refusable, 1);
+  s.serve_for(Duration::seconds(3));
+  expect(std::ranges::none_of(s.offers, &OverloadStage::Offer::is_refused), "a bulk load is refused");
+}
+
+// Many connections keep two seconds of work waiting.
+void many_loaders_are_slowed(uint64_t seed) {
+  OverloadStage s(seed);
+  s.world.slow_down(s.y, s.x, OverloadStage::kLinkBytesASecond);
   for (int i = 0; i < 360; ++i) {
-    s.offer(s.next_write(), region::Deferral::timed, 1);
+    s.offer(s.next_write());
     if (i >= 160) s.serve_for(Duration::millis(15));
   }
-  s.serve_for(Duration::seconds(4));
-  expect(s.is_all_done(), "a bulk load is refused");
+  expect(std::ranges::none_of(s.offers, &OverloadStage::Offer::is_refused), "a steady load is refused");
+  expect(s.status(s.y)["overloaded"] == true, "the status hides the long waits");
+}
+
+void one_coordinator_lags(uint64_t seed) {
+  WorldOptions options = Stage::options(seed, 1, 3);
+  options.partitions = 8;
+  Stage s(options);
+  std::map<uint32_t, region::Request> write_for;
+  for (int i = 0; i < 32; ++i)
+    write_for[s.set(0, std::to_string(i), "v")] =
+        ReplicaStage::request(region::Op::set, std::to_string(i), Bytes(OverloadStage::kValueBytes, 'v'));
+  expect(write_for.size() == 3, "a node coordinates nothing");
+  s.world.pause(1);
+  for (int i = 0; i < 40; ++i)
+    s.world.request(0, region::Request(write_for[1]), [](const region::Response*) {});
+  s.world.run_for(Duration::millis(10));
+  for (const auto& [machine, write] : write_for)
+    expect(s.world.engine(0).must_defer(write) == (machine == 1), "a write depends on another node's window");
 }
 
 // The coordinator freezes, and a stalled disk delays the election.
@@ -189,9 +218,14 @@ void link_is_full_of_replies(uint64_t seed) {
 
 const std::map<std::string_view, void (*)(uint64_t)>& all_overload_runs() {
   static const std::map<std::string_view, void (*)(uint64_t)> kRuns{
-      {"overload: writes", writes_exceed_capacity},      {"overload: bulk load", bulk_load_is_slowed},
-      {"overload: failover", writes_meet_failover},      {"overload: stuck writes", stuck_writes_fill_window},
-      {"overload: large reads", large_reads_take_turns}, {"overload: full link", link_is_full_of_replies}};
+      {"overload: writes", writes_exceed_capacity},
+      {"overload: bulk load", bulk_load_is_slowed},
+      {"overload: failover", writes_meet_failover},
+      {"overload: stuck writes", stuck_writes_fill_window},
+      {"overload: large reads", large_reads_take_turns},
+      {"overload: full link", link_is_full_of_replies},
+      {"overload: many loaders", many_loaders_are_slowed},
+      {"overload: one slow node", one_coordinator_lags}};
   return kRuns;
 }
 

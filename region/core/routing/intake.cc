@@ -5,7 +5,6 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/operations/reply_sizes.h"
-#include "region/request/refusal_pace.h"
 
 namespace atolldb::region {
 
@@ -33,7 +32,7 @@ size_t Intake::expected_bytes(const Request& read, const KeyPlace& place) const 
 // A request that begins without room is not counted, so it cannot starve the queue that it has bypassed.
 void Intake::count_read(Job& job) {
   const size_t bytes = expected_bytes(job.request, {job.partition, job.key_hash});
-  if (bytes < LargeAnswers::kLargeBytes || !has_room(large_read) || !may_be_deferred(job.request)) return;
+  if (bytes < LargeAnswers::kLargeBytes || !has_room(kReadWindow) || !may_be_deferred(job.request)) return;
   work_.answers.reserve(node_.now.monotonic, job.to.turn, bytes);
   job.to.load.kind = LoadTicket::Kind::large_read;
 }
@@ -41,89 +40,121 @@ void Intake::count_read(Job& job) {
 void Intake::count_write(Job& job, size_t in_flight) {
   const size_t bytes = bytes_of(job.request);
   const bool is_large = bytes >= WriteWindows::kLargeBytes;
-  if ((!is_large && in_flight < kUncountedRequests) || !work_.writes.has_room(is_large)) return;
-  const Partition* partition = partitions_.peek(job.partition);
-  const bool is_here = partition != nullptr && partition->coordinator() != nullptr;
-  if (const auto coordinator = is_here ? std::optional(node_.self) : known_.likely(job.partition))
-    job.to.load = work_.writes.add(node_.now.monotonic, *coordinator, bytes);
+  if (!is_large && in_flight < kUncountedRequests) return;
+  const uint32_t window = window_of(is_large ? Kind::large_write : Kind::small_write, job.partition);
+  // A write without a known coordinator has to reach the router, which finds one or reports the outage.
+  if (window != WriteWindows::index_of({}, is_large) && work_.writes.has_room(window))
+    job.to.load = work_.writes.add(node_.now.monotonic, window, bytes);
 }
 
 // -- Waiting
 
 Intake::Kind Intake::kind_of(const Request& request) {
-  if (is_read(request.op)) return large_read;
-  return bytes_of(request) >= WriteWindows::kLargeBytes ? large_write : small_write;
+  if (is_read(request.op)) return Kind::large_read;
+  return bytes_of(request) >= WriteWindows::kLargeBytes ? Kind::large_write : Kind::small_write;
 }
 
-bool Intake::has_room(size_t kind) const {
+uint32_t Intake::window_of(Kind kind, PartitionId partition) const {
+  if (kind == Kind::large_read) return kReadWindow;
+  const Partition* held = partitions_.peek(partition);
+  const bool is_here =
+      (held != nullptr && held->coordinator() != nullptr) || canary("coordinators_share_window");
+  return WriteWindows::index_of(is_here ? node_.self : known_.likely(partition).value_or(NodeNumber{}),
+                                kind == Kind::large_write);
+}
+
+bool Intake::has_room(uint32_t window) const {
   if (node_.leaving) return true;  // The router tells the clients to use other nodes.
-  return kind == large_read ? work_.answers.has_room() : work_.writes.has_room(kind == large_write);
+  return window == kReadWindow ? work_.answers.has_room() : work_.writes.has_room(window);
+}
+
+// The coordinator may have changed during the wait, so the request's present window decides.
+bool Intake::may_serve(const Queue& queue) const {
+  if (queue.empty()) return false;
+  const Waiter& first = queue.begin()->second;
+  return has_room(window_of(first.kind, first.partition));
 }
 
 bool Intake::lacks_room(const Request& request, bool has_turn) const {
   const Kind kind = kind_of(request);
-  const bool is_first = has_turn || queues_[kind].waiters.empty() || canary("request_passes_deferred");
-  if ((is_first && has_room(kind)) || !may_be_deferred(request)) return false;
-  return kind != large_read || expected_bytes(request, locate_request(node_.topology.placement, request)) >=
-                                   LargeAnswers::kLargeBytes;
+  const bool is_any_full = kind == Kind::large_read ? !has_room(kReadWindow) : work_.writes.is_any_full();
+  if ((!is_any_full && (has_turn || work_.load.deferred == 0)) || !may_be_deferred(request)) return false;
+  const KeyPlace place = locate_request(node_.topology.placement, request);
+  const uint32_t window = window_of(kind, place.partition);
+  const auto queue = queues_.find(window);
+  const bool is_first =
+      has_turn || queue == queues_.end() || queue->second.empty() || canary("request_passes_deferred");
+  if (is_first && has_room(window)) return false;
+  return kind != Kind::large_read || expected_bytes(request, place) >= LargeAnswers::kLargeBytes;
 }
 
+// A short pipeline of small writes waits only once, although its writes may need several windows.
 void Intake::defer(Instant now, DeferredRequest&& deferred) {
   Request& request = deferred.request;
   if (request.deadline_ms == 0) request.deadline_ms = default_deadline_ms(request);
-  const Duration most = longest_deferral(deferred);
-  Queue& queue = queues_[kind_of(request)];
-  if (deferred.connection == 0 || ++queue.of_connection[deferred.connection] == 1) ++queue.clients;
-  queue.waiters.push_back({std::move(deferred), now, now + most});
+  const Kind kind = kind_of(request);
+  const PartitionId partition = locate_request(node_.topology.placement, request).partition;
+  const bool continues_turn =
+      deferred.since && kind == Kind::small_write && deferred.deferral == Deferral::refusable;
+  if (!continues_turn) deferred.since = now;
+  const Instant since = *deferred.since, until = now + longest_deferral(deferred);
+  Queue& queue = queues_[window_of(kind, partition)];
+  Backlog& backlog = backlog_of(kind);
+  if (deferred.connection == 0 || ++backlog.of_connection[deferred.connection] == 1) ++backlog.clients;
+  queue.emplace_hint(queue.end(), since, Waiter{std::move(deferred), until, kind, partition, continues_turn});
   ++work_.load.deferred;
 }
 
-void Intake::dequeue(Queue& queue, std::list<Waiter>::iterator waiter, bool is_refused) {
-  const uint64_t connection = waiter->deferred.connection;
-  if (connection == 0 || --queue.of_connection[connection] == 0) {
-    queue.of_connection.erase(connection);
-    --queue.clients;
+void Intake::dequeue(Queue& queue, Queue::iterator waiter, bool is_refused) {
+  const uint64_t connection = waiter->second.deferred.connection;
+  Backlog& backlog = backlog_of(waiter->second.kind);
+  if (connection == 0 || --backlog.of_connection[connection] == 0) {
+    backlog.of_connection.erase(connection);
+    --backlog.clients;
   }
-  waiter->deferred.is_refused = is_refused;
+  waiter->second.deferred.is_refused = is_refused;
   if (is_refused) work_.counted.note_overload(node_.now.monotonic, 1);
-  due_.splice(due_.end(), queue.waiters, waiter);
+  due_.insert(queue.extract(waiter));
 }
 
 bool Intake::has_due() const {
   if (work_.load.deferred == 0) return false;
-  for (size_t kind = 0; kind < kKinds; ++kind)
-    if (!queues_[kind].waiters.empty() && has_room(kind)) return true;
-  return !due_.empty();
+  return !due_.empty() ||
+         std::ranges::any_of(queues_, [this](const auto& one) { return may_serve(one.second); });
+}
+
+void Intake::note_served(Instant now, const Waiter& waiter) {
+  Instant oldest = now;
+  for (const auto& [window, queue] : queues_)
+    if (!queue.empty() && queue.begin()->second.kind == waiter.kind)
+      oldest = std::min(oldest, queue.begin()->first);
+  Backlog& backlog = backlog_of(waiter.kind);
+  backlog.watch.note_served(now, now - oldest,
+                            canary("bulk_load_is_overload") ? work_.load.deferred : backlog.clients,
+                            waiter.continues_turn || canary("any_backlog_is_overload") ? 0 : 1);
+  if (backlog.watch.is_behind()) work_.counted.last_overload = now;
 }
 
 // Dequeues the oldest request for which there is room.
 void Intake::serve_oldest(Instant now) {
+  const auto since = [](const Queue& queue) { return queue.begin()->first; };
   Queue* oldest = nullptr;
-  for (size_t kind = 0; kind < kKinds; ++kind) {
-    Queue& queue = queues_[kind];
-    if (queue.waiters.empty() || !has_room(kind)) continue;
-    if (oldest == nullptr || queue.waiters.front().since < oldest->waiters.front().since) oldest = &queue;
-  }
+  for (auto& [window, queue] : queues_)
+    if (may_serve(queue) && (oldest == nullptr || since(queue) < since(*oldest))) oldest = &queue;
   if (oldest == nullptr) return;
-  Waiter& first = oldest->waiters.front();
-  const Duration waited = now - first.since;
-  oldest->watch.note_served(now, waited,
-                            canary("bulk_load_is_overload") ? oldest->waiters.size() : oldest->clients);
+  Waiter& first = oldest->begin()->second;
+  const Duration waited = now - since(*oldest);
+  note_served(now, first);
   const bool is_timed = first.deferred.deferral == Deferral::timed, is_late = is_timed && now > first.until;
   if (is_timed && !is_late) first.deferred.request.deadline_ms -= static_cast<uint32_t>(waited.as_millis());
-  dequeue(*oldest, oldest->waiters.begin(), is_late);
-  // An overloaded queue refuses one request for every two that it serves.
-  const auto next = oldest->waiters.begin();
-  if (next != oldest->waiters.end() && next->deferred.deferral != Deferral::wait &&
-      oldest->watch.refuses(now, now - next->since) && work_.prng.below(2) == 0)
-    dequeue(*oldest, next, true);
+  dequeue(*oldest, oldest->begin(), is_late);
 }
 
 std::optional<DeferredRequest> Intake::take(Instant now) {
   if (due_.empty()) serve_oldest(now);
   if (due_.empty()) return std::nullopt;
-  DeferredRequest next = std::move(due_.front().deferred);
-  due_.pop_front();
+  DeferredRequest next = std::move(due_.begin()->second.deferred);
+  due_.erase(due_.begin());
   --work_.load.deferred;
   return next;
 }
@@ -132,22 +163,18 @@ void Intake::tick() {
   const Instant now = node_.now.monotonic;
   work_.answers.tick(now, node_.topology.is_stretched());
   work_.writes.tick(now, node_.peers.distance());
-  const auto wait_of = [now](const Waiter& waiter) { return now - waiter.since; };
-  for (Queue& queue : queues_) {
-    if (queue.waiters.empty()) continue;
-    // Refusing a large read costs next to nothing in comparison with its reply.
-    const Duration unpaced =
-        &queue == &queues_[large_read] ? Duration{} : wait_of_unpaced_refusals(queue.waiters, wait_of);
-    for (auto next = queue.waiters.begin(); next != queue.waiters.end();) {
+  for (auto& [window, queue] : queues_)
+    for (auto next = queue.begin(); next != queue.end();) {
       const auto waiter = next++;
-      if (waiter->deferred.deferral == Deferral::wait && !canary("half_done_command_refused")) continue;
-      const Duration waited = wait_of(*waiter);
-      const bool is_excess = (waited >= unpaced && queue.watch.refuses(now, waited)) ||
-                             (canary("stall_is_overload") && waited >= OverloadWatch::kLongWait);
-      if (is_excess) queue.watch.note_refused(now, queue.clients);
-      if (is_excess || now > waiter->until) dequeue(queue, waiter, true);
+      if (waiter->second.deferred.deferral == Deferral::wait && !canary("half_done_command_refused"))
+        continue;
+      const Duration waited = now - waiter->first;
+      OverloadWatch& watch = backlog_of(waiter->second.kind).watch;
+      const bool is_excess =
+          watch.refuses(now, waited) || (canary("stall_is_overload") && waited >= OverloadWatch::kLongWait);
+      if (is_excess) watch.note_refused();
+      if (is_excess || now > waiter->second.until) dequeue(queue, waiter, true);
     }
-  }
 }
 
 }  // namespace atolldb::region

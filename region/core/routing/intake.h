@@ -1,17 +1,15 @@
 #pragma once
 // Admits the requests of this node's clients at the pace at which the region answers them
-// (docs/internals/replication.md, rule 77). A write waits here while a window of its size is full
+// (docs/internals/replication.md, rule 77). A write waits here while its coordinator's window is full
 // (WriteWindows), and a large read while many large replies are expected (LargeAnswers). Owned by Router.
 //
 // Invariants:
 // - A waiting request has not begun, so it can be refused without any effect.
 // - Each queue is served in the order of arrival, and no queue waits for another queue.
 // - The client ports bound the waiting requests. A port that keeps a connection's order submits nothing
-// behind
-//   a waiting request.
+//   behind a waiting request.
 
 #include <array>
-#include <list>
 #include <map>
 #include <optional>
 
@@ -52,13 +50,18 @@ class Intake {
 
  private:
   static constexpr size_t kUncountedRequests = 1024;
-  enum Kind : uint8_t { small_write, large_write, large_read, kKinds };
+  static constexpr uint32_t kReadWindow = UINT32_MAX;  // All other windows belong to WriteWindows.
+  enum class Kind : uint8_t { small_write, large_write, large_read };
   struct Waiter {
     DeferredRequest deferred;
-    Instant since, until;
+    Instant until;
+    Kind kind;
+    PartitionId partition;
+    bool continues_turn;  // The connection has already left a queue after this wait.
   };
-  struct Queue {
-    std::list<Waiter> waiters;
+  using Queue = std::multimap<Instant, Waiter>;  // by DeferredRequest::since
+  // The queues of one kind are judged together, because a pipeline passes through several of them.
+  struct Backlog {
     std::map<uint64_t, size_t> of_connection;  // counts the waiters by DeferredRequest::connection
     size_t clients = 0;
     OverloadWatch watch;
@@ -66,20 +69,25 @@ class Intake {
 
   static uint64_t read_id(uint64_t key_hash, Op op) { return key_hash + static_cast<uint8_t>(op); }
   static Kind kind_of(const Request& request);
-  bool has_room(size_t kind) const;
+  uint32_t window_of(Kind kind, PartitionId partition) const;
+  bool has_room(uint32_t window) const;
+  bool may_serve(const Queue& queue) const;
   bool lacks_room(const Request& request, bool has_turn) const;
   size_t expected_bytes(const Request& read, const KeyPlace& place) const;
   void count_read(Job& job);
   void count_write(Job& job, size_t in_flight);
-  void dequeue(Queue& queue, std::list<Waiter>::iterator waiter, bool is_refused);
+  void dequeue(Queue& queue, Queue::iterator waiter, bool is_refused);
+  Backlog& backlog_of(Kind kind) { return backlogs_.at(static_cast<size_t>(kind)); }
+  void note_served(Instant now, const Waiter& waiter);
   void serve_oldest(Instant now);
 
   const NodeState& node_;
   Work& work_;
   const HeldPartitions& partitions_;
   const KnownCoordinators& known_;
-  std::array<Queue, kKinds> queues_;
-  std::list<Waiter> due_;  // These requests have left their queues, and wait for take().
+  std::map<uint32_t, Queue> queues_;  // by window
+  std::array<Backlog, 3> backlogs_;   // by kind
+  Queue due_;                         // These requests have left their queues, and wait for take().
 };
 
 }  // namespace atolldb::region

@@ -1,6 +1,7 @@
 #include "region/core/state/write_windows.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -11,17 +12,17 @@ namespace {
 constexpr size_t kWriteWindowBytes = 2U << 20;
 // Several writes of any size fit into a window, so that their transfers and syncs overlap.
 constexpr size_t kCountedWriteBytesMax = kWriteWindowBytes / 4;
+constexpr size_t kCountedWriteBytesMin = kWriteWindowBytes / 1024;
 constexpr Duration kDeliveryPeriod = Duration::millis(100);
 // These are the times after which a silent window of small or of large writes is emptied.
 constexpr std::array kWindowSilenceMax{Duration::millis(250), Duration::seconds(1)};
 }  // namespace
 
-LoadTicket WriteWindows::add(Instant now, NodeNumber coordinator, size_t bytes) {
-  const uint32_t index = 2 * uint32_t{raw(coordinator)} + (bytes >= kLargeBytes ? 1 : 0);
+LoadTicket WriteWindows::add(Instant now, uint32_t index, size_t bytes) {
   if (index >= windows_.size()) windows_.resize(size_t{index} + 1);
   Window& window = windows_[index];
   if (window.begun == window.passed) window.moved = now;
-  window.begun += std::min(bytes, kCountedWriteBytesMax);
+  window.begun += std::clamp(bytes, kCountedWriteBytesMin, kCountedWriteBytesMax);
   judge(index);
   return {window.begun, index, LoadTicket::Kind::write};
 }
@@ -53,7 +54,7 @@ void WriteWindows::judge(size_t index) {
   const bool is_full = window.begun - window.passed >= kWriteWindowBytes + window.delivered_before &&
                        !canary("writes_have_no_window");
   if (std::exchange(window.is_full, is_full) == is_full) return;
-  is_full ? ++full_[index % 2] : --full_[index % 2];
+  is_full ? ++full_ : --full_;
 }
 
 }  // namespace atolldb::region

@@ -5,7 +5,6 @@
 // A write that waits for a lock or a failover says nothing about capacity. An answer therefore also takes all
 // earlier writes out of its window, and a window without any answers is emptied after a while.
 
-#include <array>
 #include <cstdint>
 #include <vector>
 
@@ -18,9 +17,13 @@ class WriteWindows {
  public:
   static constexpr size_t kLargeBytes = 16U << 10;
 
-  bool is_any_full() const { return (full_[0] | full_[1]) != 0; }
-  bool has_room(bool for_large) const { return full_[for_large ? 1 : 0] == 0; }
-  LoadTicket add(Instant now, NodeNumber coordinator, size_t bytes);
+  static uint32_t index_of(NodeNumber coordinator, bool for_large) {
+    return 2 * uint32_t{raw(coordinator)} + (for_large ? 1 : 0);
+  }
+
+  bool is_any_full() const { return full_ != 0; }
+  bool has_room(uint32_t index) const { return index >= windows_.size() || !windows_[index].is_full; }
+  LoadTicket add(Instant now, uint32_t index, size_t bytes);
   void note_answered(const LoadTicket& ticket);
   // `distance` is the round trip between the sites of a stretched region.
   void tick(Instant now, Duration distance);
@@ -35,8 +38,8 @@ class WriteWindows {
 
   void judge(size_t index);
 
-  std::vector<Window> windows_;  // The index is twice the node's number, plus 1 for large writes.
-  std::array<uint32_t, 2> full_{};
+  std::vector<Window> windows_;
+  uint32_t full_ = 0;
   Instant period_end_{INT64_MIN};
 };
 

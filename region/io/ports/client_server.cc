@@ -146,7 +146,9 @@ void ClientServer::take_frame(Instant now, const ZmtpServer::Message& message,
                            Errc::corrupt, "found a message of several parts, expected one frame in one part");
   if (decoded) {
     const Duration waited = now - message.arrived;
-    watch_.note_served(now, waited, number_of_.size());
+    const bool is_excess = watch_.refuses(now, waited);
+    if (is_excess) watch_.note_refused();
+    watch_.note_served(now, waited, number_of_.size(), is_excess ? 0 : 1);
     for (auto& request : *decoded) {
       if (waited >= OverloadWatch::kLongWait && refuse_if_late(now, waited, client, request)) continue;
       if (access_->is_open() || admit(now, client, sender->who, request))

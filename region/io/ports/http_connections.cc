@@ -262,6 +262,7 @@ void HttpServer::hand_over(Connection& connection) {
     }
   }
   if (connection.state == Connection::State::work) return queue.work.notify_one();
+  if (&queue == &keys_) ++overload_refusals_;
   busy(connection, "too many requests wait for this node; try again soon");
 }
 

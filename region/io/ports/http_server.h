@@ -90,6 +90,8 @@ class HttpServer {
   void set_access(std::shared_ptr<const Access> access);
 
   http::DoorFigures door_figures() const;
+  // Returns how many requests on keys have found their queue full since the last call.
+  size_t take_overload_refusals() { return overload_refusals_.exchange(0); }
   int64_t certificate_ends_s() const { return handshakes_ ? handshakes_->certificate_ends_s() : 0; }
   // Replaces the topology in which the regions of nodes are looked up.
   void adopt(const topology::Revision& revision);
@@ -182,7 +184,7 @@ class HttpServer {
 
   std::atomic<bool> draining_{false}, parting_{false};
   std::atomic<size_t> output_bytes_{0}, count_{0};
-  std::atomic<uint64_t> opened_{0}, refused_{0};
+  std::atomic<uint64_t> opened_{0}, refused_{0}, overload_refusals_{0};
   std::unique_ptr<Handshakes> handshakes_;  // null without TLS
   size_t far_waits_ = 0, far_workers_ = 0;
   std::vector<std::thread> workers_;

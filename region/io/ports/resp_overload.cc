@@ -7,10 +7,21 @@
 
 namespace atolldb::region {
 
+namespace {
+// A bulk load waits for its socket, and rarely repeats a refused command. It is therefore only slowed down.
+// The connection remembers that, because the end of a long pipeline looks like a short pipeline.
+Deferral choose_deferral(RespPeer& peer, uint32_t slot, uint32_t number, Instant now) {
+  constexpr Duration kBulkLoadFor = Duration::seconds(30);
+  if (peer.connection.has_long_pipeline()) peer.bulk_until = now + kBulkLoadFor;
+  const Deferral deferral = peer.connection.deferral_of(slot, number);
+  return deferral == Deferral::refusable && now < peer.bulk_until ? Deferral::wait : deferral;
+}
+}  // namespace
+
 Deferral RespServer::suspend(const node::ClientId& client) {
   const RespTurns::Route route = RespTurns::decode(client.route);
   Peer& peer = *peers_.find(route.name);
-  const Deferral deferral = peer.connection.deferral_of(route.slot, route.part);
+  const Deferral deferral = choose_deferral(peer, route.slot, route.part, now_);
   peer.is_suspended = deferral != Deferral::none;
   return deferral;
 }
@@ -46,7 +57,7 @@ bool RespServer::refuse_waiting(Peer& peer, std::vector<Op>& refused) {
   for (; peer.handed < end && !peer.is_suspended; ++peer.handed) {
     if (const resp::Asked& next = peer.asked[peer.handed];
         !may_be_deferred(next.request) ||
-        peer.connection.deferral_of(next.slot, next.number) < Deferral::refusable)
+        choose_deferral(peer, next.slot, next.number, now_) < Deferral::refusable)
       break;
     const resp::Asked one = std::move(peer.asked[peer.handed]);
     refused.push_back(one.request.op);

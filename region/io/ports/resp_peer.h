@@ -85,6 +85,7 @@ struct RespPeer {
   bool waiting_to_write = false, queued = false, paused = false, ready = false;
   bool is_suspended = false;  // A request is deferred, and the later requests wait for it.
   Instant ready_since;
+  Instant bulk_until{INT64_MIN};           // Until then, the connection counts as a bulk load (rule 77).
   std::optional<Slowed::iterator> slowed;  // its entry in RespServer::slowed_
   std::unique_ptr<Relayed> relayed;        // Such a connection never had a socket.
 };

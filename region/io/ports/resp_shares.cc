@@ -6,9 +6,6 @@
 #include <cstring>
 #include <span>
 
-#include "region/io/os/clock.h"
-#include "region/request/refusal_pace.h"
-
 namespace atolldb::region {
 namespace {
 
@@ -84,6 +81,9 @@ void RespTurns::begin_round(const RespPeers& peers, Instant now) {
   size_t passed = std::exchange(passed_, 0);
   if (passed < ready_.size())  // The round may have ended while a connection was being served.
     if (const RespPeer* peer = peers.find(ready_[passed]); peer != nullptr && peer->handed_now > 0) ++passed;
+  const size_t refused = std::exchange(refused_, 0);
+  if (const RespPeer* first = is_crowded() && passed > 0 ? peers.find(ready_.front()) : nullptr)
+    watch_.note_served(now, now - first->ready_since, ready_.size(), passed - refused);
   for (size_t i = 0; i < passed; ++i) {
     const RespPeer::Name name = ready_[i];
     RespPeer* peer = peers.find(name);
@@ -107,21 +107,14 @@ void RespTurns::begin_round(const RespPeers& peers, Instant now) {
 void RespTurns::refuse_late(const RespPeers& peers, Instant now,
                             const std::function<bool(RespPeer&)>& refuse) {
   constexpr size_t kLookedAtMax = 256;  // in one iteration of the event loop
-  constexpr Duration kRefusalsFor = Duration::micros(400);
-  if (ready_.empty()) return;
-  const Duration unpaced = wait_of_unpaced_refusals(ready_, [&](const RespPeer::Name& name) {
-    const RespPeer* peer = peers.find(name);
-    return peer != nullptr ? now - peer->ready_since : Duration{};
-  });
-  const Duration until = monotonic_time() + kRefusalsFor;
   const size_t end = std::min(ready_.size(), passed_ + kLookedAtMax);
   for (size_t i = passed_; i < end; ++i) {
     RespPeer* peer = peers.find(ready_[i]);
     if (peer == nullptr) continue;
-    const Duration waited = now - peer->ready_since;
-    watch_.note_served(now, waited, ready_.size());
-    if (!watch_.refuses(now, waited) || (waited < unpaced && monotonic_time() >= until)) return;
+    if (!watch_.refuses(now, now - peer->ready_since)) return;
     if (!refuse(*peer)) continue;
+    watch_.note_refused();
+    ++refused_;
     const auto at = ready_.begin() + static_cast<ptrdiff_t>(i);
     std::rotate(ready_.begin() + static_cast<ptrdiff_t>(passed_++), at, at + 1);
   }

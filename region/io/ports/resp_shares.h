@@ -52,7 +52,8 @@ class RespTurns {
   const size_t output_bytes_max_;
   OverloadWatch watch_;
   std::vector<RespPeer::Name> ready_;
-  size_t passed_ = 0;  // This many connections at the front of `ready_` have been served in this round.
+  size_t passed_ = 0;   // This many connections at the front of `ready_` have been served in this round.
+  size_t refused_ = 0;  // This many of those connections were refused.
 };
 
 // Decides which connections are read, so that the input which waits to be executed stays bounded.

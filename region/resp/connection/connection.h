@@ -84,6 +84,10 @@ class Connection {
   region::Deferral deferral_of(uint32_t slot, uint32_t number) const {
     return pipeline_.deferral_of(slot, number);
   }
+  bool has_long_pipeline() const {
+    constexpr size_t kCommandsMin = 16, kInputBytesMin = 2048;
+    return pipeline_.commands_in_flight() >= kCommandsMin || input_.buffered().size() >= kInputBytesMin;
+  }
 
   bool has_output() const { return pipeline_.replies().has_output(); }
   bool takes_input() const {

@@ -80,6 +80,7 @@ class Pipeline {
   }
   bool is_blocked() const;
   region::Deferral deferral_of(uint32_t slot, uint32_t number) const;
+  size_t commands_in_flight() const { return slots_.size(); }
   bool has_commands() const { return !slots_.empty() || is_in_transaction() || read_ahead_.is_waiting(); }
   bool has_work() const { return has_commands() || !replies_.held.empty(); }
   bool is_half_done() const {

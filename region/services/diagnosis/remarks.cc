@@ -167,7 +167,7 @@ Lines find_overloaded(const Reports& nodes) {
   for (const Json& node : nodes)
     if (node.value("overloaded", false))
       lines.push_back(node.value("node", "") +
-                      " is overloaded, and has answered requests with BUSY in the last 30 seconds");
+                      " is overloaded, and has delayed or refused requests in the last 30 seconds");
   return lines;
 }
 
