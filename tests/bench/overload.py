@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """Offers one node of a region four times the region's capacity, with small writes, 150 KB writes and 8 MB reads in
-turn. Fails unless the region keeps 80 % of its best throughput, answers the excess only with BUSY, holds no election,
-and serves half of its capacity promptly two seconds later. The best throughput is that of the better of two moderate
-loads. The clients have a fixed number of connections, and drop the requests for which no connection is free.
+turn. Fails unless that load reaches the node, and the region keeps 80 % of its best throughput, answers the excess only
+with an early BUSY, holds no election, and serves half of its capacity promptly two seconds later. The best throughput
+is that of the better of two moderate loads.
+
+The clients share the processors with the nodes, and cannot send four times as many writes as those processors can
+handle. During writes, `tc` therefore limits the links between the nodes, in a network namespace of the benchmark's own.
 
     tests/bench/overload.py --build build"""
 
@@ -13,6 +16,7 @@ import json
 import os
 import resource
 import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Dict, NamedTuple
@@ -22,8 +26,10 @@ from servers import Client, say
 from cluster import Cluster, insist, wait_until  # The module servers has added its folder to the path.
 
 FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 2, 0.25, 9000
+REFUSAL_SECONDS_MAX, BACKLOG_SECONDS = 1.5, 8  # The clients have enough connections for this backlog.
 ONSET_SECONDS = 5  # A node begins to refuse requests within this time.
 Outcomes = Dict[str, Dict[str, float]]
+NEVER = {"count": 0, "median_s": float("inf"), "longest_s": float("inf")}
 
 
 class Workload(NamedTuple):
@@ -32,14 +38,26 @@ class Workload(NamedTuple):
     keys: int
     batch: int
     connections: int  # The moderate loads use so many connections, and four times as many.
+    link_mbit: int  # All links between the nodes share this rate. 0 sets no limit.
     reads: bool = False
 
 
 WORKLOADS = {
-    "small": Workload("Writes of 100 bytes", 100, 50_000, 32, 16),
-    "large": Workload("Writes of 150 KB", 150_000, 500, 1, 8),
-    "reads": Workload("Reads of 8 MB", 8_000_000, 8, 1, 2, reads=True),
+    "small": Workload("Writes of 100 bytes", 100, 50_000, 8, 32, 24),
+    "large": Workload("Writes of 150 KB", 150_000, 500, 1, 8, 300),
+    "reads": Workload("Reads of 8 MB", 8_000_000, 8, 1, 2, 0, reads=True),
 }
+
+
+def limit_links(mbit: int, client_port: int) -> None:
+    """Limits all traffic except that of `client_port`. Packets of the class 1:0 bypass the limit."""
+    subprocess.run("tc qdisc del dev lo root".split(), stderr=subprocess.DEVNULL, check=False)
+    rules = ["qdisc add dev lo root handle 1: htb default 1 direct_qlen 100000",
+             f"class add dev lo parent 1: classid 1:1 htb rate {mbit}mbit burst 128k cburst 128k quantum 60000",
+             *(f"filter add dev lo parent 1: protocol ip u32 match ip {end} {client_port} 0xffff flowid 1:0"
+               for end in ("sport", "dport"))]
+    for rule in rules if mbit else []:
+        subprocess.run(["tc", *rule.split()], check=True)
 
 
 class Bench:
@@ -54,9 +72,9 @@ class Bench:
 
     def generate(self, **options: object) -> Outcomes:
         words = [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
-        text = subprocess.check_output([self.generator, f"--port={self.port}", *words], text=True)
+        text = subprocess.check_output([self.generator, f"--port={self.port}", *words], text=True, timeout=60)
         say(f"{' '.join(words)}: {text.strip()}")
-        return {"done": {"count": 0, "median_s": float("inf")}, **json.loads(text)}
+        return {"done": NEVER, **json.loads(text)}
 
     def offer(self, **options: object) -> Outcomes:
         work = self.work
@@ -69,23 +87,29 @@ class Bench:
     def run(self, seconds: float) -> list[str]:
         """Prints a row of the table, and returns the faults."""
         work, elections = self.work, self.elections()
+        limit_links(work.link_mbit, self.port)
         best = max(self.offer(connections=work.connections * times, warm_seconds=1, seconds=seconds)["done"]["count"]
                    for times in (1, 4)) / seconds
-        pool = min(CONNECTIONS_MAX, max(200, round(FACTOR * best * 1.2 / work.batch)))
+        pool = min(CONNECTIONS_MAX, max(200, round(BACKLOG_SECONDS * best / work.batch)))
         period = {"warm_seconds": ONSET_SECONDS, "seconds": 1.5 * seconds}
         with ThreadPoolExecutor() as threads:
             probe = threads.submit(self.generate, prefix="probe", keys=1, rate=20, **period)
             excess = self.offer(connections=pool, rate=FACTOR * best, **period)
             time.sleep(RECOVERY_SECONDS)
         after = self.offer(connections=4 * work.connections, rate=best / 2, seconds=1.5)
-        done, busy = (excess.get(name, {"count": 0})["count"] / period["seconds"] for name in ("done", "BUSY"))
+        sent, done = (excess[name]["count"] / period["seconds"] for name in ("sent", "done"))
+        refusal = excess.get("BUSY", NEVER)["longest_s"]
         elections = self.elections() - elections
-        waits = [f"{one['done']['median_s'] * 1000:,.0f} ms" for one in (probe.result(), after)]
-        print(f"| {work.title} | {best:,.0f}/s | {done / best:.0%} | {busy / best:.0%} | {elections} | "
+        waits = [f"{wait * 1000:,.0f} ms"
+                 for wait in (refusal, probe.result()["done"]["median_s"], after["done"]["median_s"])]
+        limit = f"{work.link_mbit} Mbit/s" if work.link_mbit else "CPU"
+        print(f"| {work.title} | {limit} | {best:,.0f}/s | {sent / best:.0%} | {done / best:.0%} | {elections} | "
               f"{' | '.join(waits)} |", flush=True)
         faults = {
+            "the load has not reached the node": sent < 0.98 * FACTOR * best,
+            "BUSY comes late": refusal > REFUSAL_SECONDS_MAX,
             "the throughput has collapsed": done < SHARE_MIN * best,
-            "the excess was not answered with BUSY alone": set(excess) != {"done", "unsent", "BUSY"},
+            "the excess was not answered with BUSY alone": set(excess) != {"done", "sent", "BUSY"},
             "the region has held an election": elections > 0,
             "small reads wait behind large replies": work.reads and probe.result()["done"]["median_s"] > PROMPT_SECONDS,
             "the region has not recovered": len(after) > 2 or after["done"]["median_s"] > PROMPT_SECONDS,
@@ -97,18 +121,23 @@ class Bench:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", default="build")
-    parser.add_argument("--seconds", type=float, default=5, help="the duration of each moderate load")
+    parser.add_argument("--seconds", type=float, default=4, help="the duration of each moderate load")
     parser.add_argument("--loads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
+    parser.add_argument("--fast-links", action="store_true", help="let the processors limit the writes, too")
     options = parser.parse_args()
+    if "ATOLL_OWN_NETWORK" not in os.environ:
+        os.environ["ATOLL_OWN_NETWORK"] = "1"
+        os.execvp("unshare", ["unshare", "--net", *["--map-root-user"] * (os.getuid() != 0), sys.executable, *sys.argv])
+    subprocess.run("ip link set lo up".split(), check=True)
+    loads = [WORKLOADS[name]._replace(link_mbit=0) if options.fast_links else WORKLOADS[name] for name in options.loads]
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
-    print("| Load | Best throughput | Delivered | Refused | Elections | Median of a small read meanwhile | "
-          "Median afterwards |\n" + "| --- " * 7 + "|")
+    print("| Load | Limit | Capacity | Offered | Delivered | Elections | Slowest `BUSY` | Median small read | "
+          "Median afterwards |\n" + "| --- " * 9 + "|")
     with Cluster(regions="eu", program=os.path.join(options.build, "atoll")) as cluster:
         wait_until("every node coordinates", lambda: all(cluster.status(n)["epochs_held"] for n in cluster.names()))
         time.sleep(6)  # The last partitions reach their preferred nodes.
-        faults = [fault for name in options.loads
-                  for fault in Bench(cluster, options.build, WORKLOADS[name]).run(options.seconds)]
+        faults = [fault for work in loads for fault in Bench(cluster, options.build, work).run(options.seconds)]
     if faults:
         raise SystemExit("\n".join(faults))
 

@@ -81,7 +81,7 @@ class Load {
 
   // Each outcome is "done" or the code of an error.
   void print() {
-    std::cout << R"({"unsent": {"count": )" << unsent_ << "}";
+    std::cout << R"({"sent": {"count": )" << sent_ << "}";
     for (auto& [outcome, waits] : waits_) {
       std::ranges::sort(waits);
       std::cout << ", \"" << outcome << R"(": {"count": )" << waits.size() << R"(, "median_s": )"
@@ -111,10 +111,8 @@ class Load {
   }
 
   void offer_batch() {
-    if (free_.empty()) {
-      if (now_ >= counts_from_) unsent_ += options_.batch;
-      return;
-    }
+    if (free_.empty()) return;
+    if (now_ >= counts_from_) sent_ += options_.batch;
     Connection& connection = *free_.back();
     free_.pop_back();
     connection.head.clear();
@@ -197,7 +195,7 @@ class Load {
   std::vector<Connection*> free_;
   std::string value_, input_ = std::string(kDiscardedBytes, '\0');
   std::map<std::string, std::vector<float>> waits_;
-  uint64_t next_key_ = 0, unsent_ = 0;
+  uint64_t next_key_ = 0, sent_ = 0;
   double now_ = 0, counts_from_ = 0;
 };
 
