@@ -15,7 +15,6 @@
 
 #include "crdt/base/big_endian.h"
 #include "region/core/cluster/link_lanes.h"
-#include "region/io/ring/black_hole_watch.h"
 #include "tests/wan/free_port.h"
 #include "tests/wan/transport_rig.h"
 
@@ -157,19 +156,6 @@ TEST_CASE("ring links: a malformed segment, it is refused", "[region]") {
   CHECK_FALSE(reads(1, 97, "body"));
   CHECK(reads(1, 96, "body"));
   CHECK_FALSE(reads(1, 0, "body"));
-}
-
-TEST_CASE("black hole watch: two new connections time out, the next one uses small packets", "[region]") {
-  BlackHoleWatch path;
-  const auto suspects_after = [&](int64_t seconds, bool has_timed_out) {
-    path.note_opened({});
-    path.note_ended(Instant{} + Duration::seconds(seconds), has_timed_out);
-    return path.needs_small_packets();
-  };
-  CHECK_FALSE(suspects_after(3'600, true));
-  CHECK_FALSE(suspects_after(5, true));
-  CHECK(suspects_after(5, true));
-  CHECK_FALSE(suspects_after(5, false));
 }
 
 Cluster two_sites() {

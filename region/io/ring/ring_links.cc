@@ -1,7 +1,5 @@
 #include "region/io/ring/ring_links.h"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -16,7 +14,6 @@
 #include "crdt/base/ensure.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
-#include "region/io/ring/black_hole_watch.h"
 #include "region/io/ring/ring_output.h"
 #include "wan/io/frame.h"
 
@@ -54,7 +51,6 @@ struct RingLinks::Connection {
   Duration waited;  // The peer's messages have waited this long in their lanes, since the last look().
   uint32_t watched = 0;
   bool connected = false;
-  bool has_timed_out = false;
   // The frame that is arriving: its head, then its body.
   std::array<char, kRingHeadBytes> head;
   Bytes body;
@@ -68,7 +64,6 @@ struct RingLinks::Link {
   bool up = false, finding = false;
   Instant due{INT64_MIN};  // while the link is down: when to retry, or when the current attempt times out
   Duration pause = kPause;
-  BlackHoleWatch path;
   wan::LogLimit oversized_log, invalid_log;
   wan::LogLimit rejected_log{Duration::seconds(10)};  // A lasting fault makes every attempt fail.
 };
@@ -230,8 +225,6 @@ void RingLinks::take_addresses() {
 void RingLinks::connect(Link& link, const sockaddr_storage& to) {
   const int fd = socket(to.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (fd < 0) return end_link(link, std::strerror(errno), "no connection to a peer");
-  if (link.path.needs_small_packets())
-    setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &BlackHoleWatch::kSmallPayloadBytes, sizeof(int));
   link.connection = std::make_unique<Connection>(fd, keys_, link, link.node.number);
   link.due = now_ + kPatience;
   due(link.due);
@@ -281,8 +274,7 @@ void RingLinks::read(Connection& connection) {
   for (size_t taken = 0; taken < kReadTurnBytes && connection.fd >= 0; taken += kReadAtOnceBytes) {
     const ssize_t size = recv(connection.fd, input_.get(), kReadAtOnceBytes, 0);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
-    if (size < 0) return fail(connection, errno);
-    if (size == 0) return end(connection, "the other node has closed it");
+    if (size <= 0) return end(connection, size == 0 ? "the other node has closed it" : std::strerror(errno));
     take(connection, {input_.get(), static_cast<size_t>(size)});
     if (static_cast<size_t>(size) < kReadAtOnceBytes) return;  // The socket is drained.
   }
@@ -364,10 +356,6 @@ void RingLinks::opened(Connection& connection) {
     link->up = true;
     link->pause = kPause;
     log(LogLevel::info, "peer link up", "peer=" + link->node.name);
-    link->path.note_opened(now_);
-    if (link->path.needs_small_packets())
-      log(LogLevel::warn, "peer link uses small packets",
-          "peer=" + link->node.name + " remedy=\"its connections kept timing out; check the path's MTU\"");
     report({link->node.number, true});
     return;
   }
@@ -472,7 +460,7 @@ void RingLinks::flush(Connection& connection) { follow_output(connection, connec
 // Acts on the result of a call of the connection's output.
 void RingLinks::follow_output(Connection& connection, int error) {
   if (connection.session.broken()) return end(connection, connection.session.problem());
-  if (error != 0 && error != EAGAIN) return fail(connection, error);
+  if (error != 0 && error != EAGAIN) return end(connection, std::strerror(error));
   watch(connection, error == EAGAIN ? EPOLLIN | EPOLLOUT : EPOLLIN);
   due(connection.output.next_deadline());
 }
@@ -484,11 +472,6 @@ void RingLinks::watch(Connection& connection, uint32_t events) {
   connection.watched = events;
 }
 
-void RingLinks::fail(Connection& connection, int error) {
-  connection.has_timed_out = error == ETIMEDOUT;
-  end(connection, std::strerror(error));
-}
-
 // Closes the connection. The object stays in ended_, because callers may still refer to it.
 void RingLinks::end(Connection& connection, const std::string& why) {
   if (connection.link == nullptr) {
@@ -498,7 +481,6 @@ void RingLinks::end(Connection& connection, const std::string& why) {
     ended_.push_back(std::move(*place));
     incoming_.erase(place);
   } else {
-    if (connection.link->up) connection.link->path.note_ended(now_, connection.has_timed_out);
     ended_.push_back(std::move(connection.link->connection));
     if (connection.session.is_unknown_there()) report({connection.link->node.number, false, true});
     // A failed attempt is not logged if the peer is merely down or has not started yet.

@@ -104,7 +104,6 @@ class RingLinks {
   void flush(Connection& connection);
   void follow_output(Connection& connection, int error);
   void watch(Connection& connection, uint32_t events);
-  void fail(Connection& connection, int error);
   void end(Connection& connection, const std::string& why);
   void end_link(Link& link, const std::string& why, const char* problem);
   void refuse(const std::string& address, const std::string& why);
