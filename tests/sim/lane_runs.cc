@@ -15,10 +15,11 @@ constexpr Duration kFewSegments = Duration::millis(100);
 // Sends random messages through one link's lanes, and checks each message that arrives.
 class LaneTraffic final : region::MessageHandler {
  public:
-  enum class Kind : uint8_t { vote, reply, request, fence, update, large_reply, chunk };
+  enum class Kind : uint8_t { vote, reply, request, fence, update, large_reply, chunk, election, service };
 
   void send(const std::vector<std::pair<Kind, size_t>>& messages) {
     ++header.wall_ms;
+    ++header.synced.value;
     Bytes frame = encode_header(header);
     for (const auto& [kind, size] : messages) {
       const uint64_t id = ++last_id_;
@@ -26,10 +27,12 @@ class LaneTraffic final : region::MessageHandler {
       if (kind == Kind::vote) encode(region::Stands{id, {}}, frame);
       if (kind == Kind::reply || kind == Kind::large_reply) encode(region::ForwardReply{id, text}, frame);
       if (kind == Kind::request) encode(region::Forward{id, text}, frame);
-      if (kind == Kind::fence) encode(region::Report{id, text}, frame);
+      if (kind == Kind::fence) encode(region::Handover{{}, {.number = id}}, frame);
+      if (kind == Kind::election) encode(region::Prepare{{}, {.number = id}, {}}, frame);
+      if (kind == Kind::service) encode(region::Report{id, text}, frame);
       if (kind == Kind::update) encode(region::Append{.entries = {{{}, {}, text}}, .number = id}, frame);
       if (kind == Kind::chunk) encode(region::Chunk{.id = id, .units = text}, frame);
-      under_way_[id] = {kind, header.start};
+      under_way_[id] = {kind == Kind::election ? Kind::update : kind, header};
     }
     expect(lanes.add({}, frame), "the lanes refuse a frame");
   }
@@ -46,7 +49,7 @@ class LaneTraffic final : region::MessageHandler {
     expect(region::dispatch(frame, *this).has_value(), "a message is damaged");
   }
   bool has_arrived(uint64_t id) const { return !under_way_.contains(id); }
-  bool has_all_arrived() const { return under_way_.empty(); }
+  bool has_all_arrived() const { return under_way_.empty() && heard_.revision == header.revision; }
 
   static constexpr size_t kSmall = 100;
   region::LinkLanes lanes{kSmall};
@@ -55,7 +58,7 @@ class LaneTraffic final : region::MessageHandler {
  private:
   struct Sent {
     Kind kind = Kind::vote;
-    uint32_t start = 0;
+    region::FrameHeader header;
   };
   static char filler(uint64_t id) { return static_cast<char>('a' + id % 26); }
   static bool must_follow(Kind earlier, Kind later) {
@@ -67,7 +70,12 @@ class LaneTraffic final : region::MessageHandler {
     const auto at = under_way_.find(id);
     expect(at != under_way_.end() && text.find_first_not_of(filler(id)) == BytesView::npos,
            "a message is repeated or changed");
-    expect(at->second.start == heard_.start, "a message arrives under another incarnation");
+    const region::FrameHeader& sent = at->second.header;
+    expect(sent.start == heard_.start, "a message arrives under another incarnation");
+    expect(sent.synced <= heard_.synced, "a message arrives under an earlier log position");
+    expect(
+        at->second.kind <= Kind::reply ? heard_.revision <= sent.revision : heard_.revision == sent.revision,
+        "a message arrives under a wrong revision");
     const auto is_passed = [&](const auto& one) { return must_follow(one.second.kind, at->second.kind); };
     expect(std::none_of(under_way_.begin(), at, is_passed), "a message overtakes one that it must follow");
     under_way_.erase(at);
@@ -76,6 +84,8 @@ class LaneTraffic final : region::MessageHandler {
   void on(const region::Stands& m) override { arrive(m.round, {}); }
   void on(const region::ForwardReply& m) override { arrive(m.token, m.response); }
   void on(const region::Forward& m) override { arrive(m.token, m.request); }
+  void on(const region::Handover& m) override { arrive(m.epoch.number, {}); }
+  void on(const region::Prepare& m) override { arrive(m.epoch.number, {}); }
   void on(const region::Report& m) override { arrive(m.token, m.json); }
   void on(const region::Append& m) override { arrive(m.number, m.entries.front().delta); }
   void on(const region::Chunk& m) override { arrive(m.id, m.units); }
@@ -157,12 +167,20 @@ void lanes_keep_their_promises(uint64_t seed) {
   link.send({{Kind::chunk, 1'000}, {Kind::update, 10'000}});
   for (int i = 0; i < 60; ++i) link.deliver_segment();
   expect(link.has_arrived(1), "a sync makes no progress beside updates");
+  link.send({{Kind::election, 0}, {Kind::service, 1}, {Kind::request, 1}});
+  link.header.leaving = true;
+  ++link.header.revision;
+  link.send({{Kind::vote, 0}, {Kind::reply, 0}});
+  for (int i = 0; i < 10; ++i) link.deliver_segment();
+  expect(link.has_arrived(4) && link.has_arrived(5), "a request or a service waits for a large update");
+  expect(link.has_arrived(6) && link.has_arrived(7), "a changed header holds up a vote or a reply");
   Prng dice(seed);
   for (int round = 0; round < 1'000; ++round) {
     std::vector<std::pair<Kind, size_t>> messages(dice.below(8));
     for (auto& message : messages)
-      message = {static_cast<Kind>(dice.below(7)), dice.below(dice.chance(1, 4) ? 1'000 : 20)};
+      message = {static_cast<Kind>(dice.below(9)), dice.below(dice.chance(1, 4) ? 1'000 : 20)};
     if (dice.chance(1, 50)) ++link.header.start;
+    if (dice.chance(1, 20)) ++link.header.revision;
     link.send(messages);
     for (uint64_t i = dice.below(16); i > 0; --i) link.deliver_segment();
   }

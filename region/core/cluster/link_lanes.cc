@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/request/request_codec.h"
+#include "region/services/peer_port.h"
 
 namespace atolldb::region {
 
@@ -14,16 +15,38 @@ constexpr size_t kParcelOverheadBytes = 128;
 constexpr uint64_t kCostOfSyncByte = 4;  // Each other busy lane gets this many times the bytes of the syncs.
 constexpr Duration kBurstQueuesFor = Duration::millis(4), kLookAtBurstEvery = Duration::millis(1);
 
-auto meaning_of(const FrameHeader& header) {
-  return std::tie(header.start, header.random, header.vote, header.joining, header.leaving, header.forgot,
-                  header.revision);
+auto standing_in(const FrameHeader& header) {
+  return std::tie(header.start, header.random, header.vote, header.joining);
+}
+
+bool have_same_meaning(const FrameHeader& a, const FrameHeader& b) {
+  return standing_in(a) == standing_in(b) && a.leaving == b.leaving && a.revision == b.revision;
+}
+
+// Elections and repairs describe a partition's updates, so they must not overtake those updates.
+LinkLane lane_of_other_type(uint64_t type) {
+  switch (type) {
+    case services::kNudgeType:
+      return LinkLane::small_replies;
+    case services::kPublishedType:
+    case services::kInterestsType:
+    case services::kReceiptType:
+    case services::kEventFlagsType:
+    case services::kAskEventsType:
+    case services::kEventsType:
+    case services::kUsersType:
+      return LinkLane::services;
+    default:
+      return LinkLane::updates;
+  }
 }
 
 // Returns nothing for a *fence*, which keeps its place among both the requests and the updates.
 std::optional<LinkLane> lane_of_type(BytesView message, bool is_small) {
   crdt::Reader reader(message);
   reader.array();
-  switch (static_cast<MessageType>(reader.uint(UINT8_MAX))) {
+  const uint64_t type = reader.uint(UINT8_MAX);
+  switch (static_cast<MessageType>(type)) {
     case MessageType::ack:
     case MessageType::stream_ack:
     case MessageType::confirm:
@@ -43,18 +66,25 @@ std::optional<LinkLane> lane_of_type(BytesView message, bool is_small) {
     case MessageType::read_keys:
     case MessageType::ask_points:
     case MessageType::pull:
+    case MessageType::item_wait:
+    case MessageType::ask_scripts:
+    case MessageType::scripts:
       return LinkLane::requests;
-    case MessageType::append:
-    case MessageType::stream_append:
-    case MessageType::stream_commit:
-    case MessageType::progress:
-    case MessageType::raise:
-      return LinkLane::updates;
+    case MessageType::relay:
+    case MessageType::ask_report:
+    case MessageType::ask_slow_log:
+    case MessageType::report:
+    case MessageType::ask_hot_keys:
+    case MessageType::hot_answer:
+      return LinkLane::services;
     case MessageType::chunk:
     case MessageType::pull_gone:
       return LinkLane::syncs;
-    default:
+    case MessageType::handover:
+    case MessageType::revised:
       return std::nullopt;
+    default:
+      return canary("any_message_is_fence") ? std::nullopt : std::optional(lane_of_other_type(type));
   }
 }
 }  // namespace
@@ -115,10 +145,13 @@ bool LinkLanes::add(Instant now, Bytes& frame) {
   BytesView rest = frame;
   auto header = decode_header(rest);
   if (!header) return false;
-  if (empty() || (meaning_of(periods_.back().header) != meaning_of(*header) && !canary("header_overtakes")))
-    periods_.emplace_back();
+  const bool is_change =
+      !empty() && !have_same_meaning(periods_.back().header, *header) && !canary("header_overtakes");
+  if (empty() || is_change) periods_.emplace_back();
   periods_.back().header = *std::move(header);
   periods_.back().last_frame = ++frames_;
+  // This empty parcel delivers the new header, even if all messages of its period leave under the old header.
+  if (is_change) parcel_for(now, LinkLane::updates, false, 0);
   if (rest.empty()) parcel_for(now, LinkLane::votes, false, 0);
   // A large message that fills most of the frame takes over the frame's memory, instead of being copied.
   Parcel* heir = nullptr;
@@ -171,15 +204,24 @@ LinkLanes::Parcel& LinkLanes::parcel_for(Instant now, LinkLane lane, bool is_fen
 
 // -- Sending
 
+// Returns the last period whose votes and small replies may leave. A vote under an earlier revision promises
+// less than the sender knows, which is safe.
+const LinkLanes::Period& LinkLanes::last_open_period() const {
+  const auto is_closed = [this](const Period& period) {
+    return standing_in(period.header) != standing_in(periods_.front().header) || canary("vote_awaits_header");
+  };
+  return *(std::find_if(periods_.begin() + 1, periods_.end(), is_closed) - 1);
+}
+
 bool LinkLanes::may_send(LinkLane lane) const {
   if (at(lane).parcels.empty()) return false;
   const Parcel& first = at(lane).parcels.front();
+  if (lane == LinkLane::votes || lane == LinkLane::small_replies)
+    return first.frame <= last_open_period().last_frame;
   if (first.frame > periods_.front().last_frame) return false;
-  if (lane == LinkLane::votes || lane == LinkLane::small_replies) return true;
   const auto& replies = at(LinkLane::small_replies).parcels;
   if (!replies.empty() && replies.front().frame <= first.frame) return false;
-  // Syncs are not paced while the messages of a later period wait for them.
-  if (lane == LinkLane::syncs) return bursts_.room() > 0 || periods_.size() > 1;
+  if (lane == LinkLane::syncs) return bursts_.room() > 0;
   const auto& opposite = at(lane == LinkLane::updates ? LinkLane::requests : LinkLane::updates).parcels;
   return opposite.empty() || opposite.front().number > first.follows || canary("fence_is_passed");
 }
@@ -221,7 +263,9 @@ std::optional<LinkLanes::Segment> LinkLanes::take(Instant now, size_t body_bytes
 }
 
 Bytes LinkLanes::head_of(Instant now, LinkLane lane, size_t bytes_left) const {
-  FrameHeader header = periods_.front().header;
+  FrameHeader header = last_open_period().header;  // A vote needs its synced position and `forgot`.
+  header.leaving = periods_.front().header.leaving;
+  header.revision = periods_.front().header.revision;
   header.wall_ms = periods_.back().header.wall_ms;
   header.time = periods_.back().header.time;
   Bytes head;
@@ -235,11 +279,12 @@ Bytes LinkLanes::head_of(Instant now, LinkLane lane, size_t bytes_left) const {
 
 void LinkLanes::finish_first(Lane& lane) {
   for (const uint64_t token : lane.parcels.front().borrowed) borrowed_.erase(token);
+  --std::ranges::lower_bound(periods_, lane.parcels.front().frame, {}, &Period::last_frame)->parcels;
   finished_ = std::move(lane.parcels.front().bytes);
   lane.parcels.pop_front();
   lane.bytes -= kParcelOverheadBytes;
   bytes_ -= kParcelOverheadBytes;
-  if (--periods_.front().parcels == 0) periods_.pop_front();
+  if (periods_.front().parcels == 0) periods_.pop_front();
 }
 
 Duration LinkLanes::waited(Instant now) const {

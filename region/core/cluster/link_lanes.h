@@ -7,9 +7,10 @@
 //
 // Invariants:
 // - Each lane keeps its order, and only votes overtake a small reply.
-// - A message of a type that the rule does not name keeps its place among all requests and updates.
-// - The receiver never sees an older header after a newer one. Each message arrives under the incarnation,
-//   standing and topology revision with which it was sent.
+// - A handover or a topology file keeps its place among all requests and updates.
+// - The receiver never sees an older header after a newer one. Each message arrives under the incarnation and
+//   standing with which it was sent. Only votes and small replies may arrive under an earlier topology
+//   revision, or before the receiver hears that the sender is leaving.
 
 #include <array>
 #include <cstdint>
@@ -24,8 +25,8 @@
 namespace atolldb::region {
 
 // The numbers are part of the wire format.
-enum class LinkLane : uint8_t { votes, small_replies, requests, updates, large_replies, syncs };
-inline constexpr size_t kLinkLanes = 6;
+enum class LinkLane : uint8_t { votes, small_replies, requests, updates, large_replies, services, syncs };
+inline constexpr size_t kLinkLanes = 7;
 inline constexpr size_t kSmallReplyBytesMax = 16U << 10, kSegmentBytesMin = 16U << 10;
 
 // Keeps syncs from filling the buffers of the network, in which no message can overtake them. A sync sends
@@ -103,6 +104,7 @@ class LinkLanes {
   Lane& at(LinkLane lane) { return lanes_[static_cast<size_t>(lane)]; }
   const Lane& at(LinkLane lane) const { return lanes_[static_cast<size_t>(lane)]; }
   Parcel& parcel_for(Instant now, LinkLane lane, bool is_fence, size_t bytes);
+  const Period& last_open_period() const;
   bool may_send(LinkLane lane) const;
   std::optional<LinkLane> next_lane() const;
   Bytes head_of(Instant now, LinkLane lane, size_t bytes_left) const;
