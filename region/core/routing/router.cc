@@ -507,7 +507,10 @@ void Router::expire_forwarded() {
   const auto is_overdue = [&](const Job& job) { return now >= job.deadline + grace; };
   give_up(
       [&](const Job& job) {
-        return window_of(channel_of(job)).is_stuck(now, distance) ||
+        // A refusal can overtake a large reply that is still on a slow link (rule 80).
+        const ForwardWindow& window = window_of(channel_of(job));
+        return (window.is_stuck(now, distance) &&
+                window.is_stuck(now + distance - node_.peers.delay(node_.now, job.sent_to), distance)) ||
                (is_overdue(job) && unsure_.may_get_overtime(job));
       },
       "the node that was to coordinate the key does not answer, and another one takes over; the write may "
