@@ -61,7 +61,7 @@ class Node {
   void handle_link(Now now, NodeNumber peer, bool up);
   // The connection to the peer has ended. Its last frames may be lost, or arrive after those of the next one.
   void handle_disconnect(NodeNumber peer) { router_.on_disconnect(peer); }
-  // There is another connection to the peer.
+  // A connection to the peer has opened. Earlier frames may be lost, even if this is the first connection.
   void handle_renewal(Now now, NodeNumber peer);
   // Frames of the peer have arrived, and wait to be read.
   void handle_unread(Now now, NodeNumber peer) { state_.peers.keep_up(now, peer); }

@@ -1,7 +1,6 @@
 #include "region/node/engine.h"
 
 #include <algorithm>
-#include <set>
 
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
@@ -397,7 +396,6 @@ class Engine::Impl {
   wan::Confirmations confirmations{port};
   CopyWaits copy_waits{node, confirmations};
   wan::Reach reach;
-  std::set<NodeNumber> renewed;  // peers whose connection is being replaced by a new one
   decltype(declared_state(node.state())) declared;
   AnswerJoin join_desk;
   Cuts cuts;
@@ -438,8 +436,7 @@ std::function<Bytes(uint64_t)> Engine::heartbeat() const {
 }
 void Engine::handle_link(Now now, NodeNumber peer, bool up) {
   if (impl_->reach.handle_link(now, peer, up)) impl_->node.handle_link(now, peer, up);
-  if (!up && impl_->renewed.insert(peer).second) impl_->node.handle_disconnect(peer);
-  if (up && impl_->renewed.erase(peer) > 0) impl_->node.handle_renewal(now, peer);
+  up ? impl_->node.handle_renewal(now, peer) : impl_->node.handle_disconnect(peer);
   if (up && impl_->listens(peer)) impl_->streams.handle_peer_up(now, peer);
 }
 void Engine::handle_refused(Now now, NodeNumber by) { impl_->node.handle_refused(now, by); }

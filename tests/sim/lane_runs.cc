@@ -148,7 +148,6 @@ void sync_shares_slow_link(uint64_t seed) {
   s.world.wipe(s.y);
   for (const uint32_t from : {s.x, s.z}) s.world.slow_down(from, s.y, kLaneRate);
   s.world.start(s.y);
-  s.world.run_for(Duration::millis(300));  // The peers connect within this time.
   s.get(s.y, "key");
   const Instant since = s.world.now();
   while (!s.world.has_vote(s.y)) {
