@@ -122,7 +122,13 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
     return {};
   }
   inbox_.begin(from, header->random, header->start);
-  if (!hear(from, *header)) return {};
+  if (frame.starts_with(kCopiesMark)) {
+    // This header is ignored, because older headers follow it, and their age measures the link's delay.
+    const Peer& peer = *state_.peers.find(from);
+    if (peer.local || peer.start != header->start || peer.random != header->random) return {};
+  } else if (!hear(from, *header)) {
+    return {};
+  }
   if (begin > 0) frame = whole.substr(begin);
   if (auto handled = inbox_.take(frame, done != nullptr ? kFramePortionBytes : SIZE_MAX); !handled)
     state_.note(LogLevel::warn, "a peer's frame is broken peer=" + state_.name_of(from) + " why=\"" +

@@ -37,6 +37,9 @@
 
 namespace atolldb::region {
 
+// This message of type 45 begins a frame that has overtaken others with copies of acknowledgements (rule 80).
+inline constexpr BytesView kCopiesMark = "\x91\x2d";
+
 class Node {
  public:
   static constexpr Duration kTickEvery = Duration::millis(20);       // while something is under way

@@ -118,8 +118,8 @@ void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
 void begin_inquiry(const DaemonOptions& options, Daemon& daemon) {
   daemon.context.reset(zmq_ctx_new());
   ensure(daemon.context != nullptr, "a ZeroMQ context can be made");
-  // Each peer needs a DEALER and both ends of its monitor. The rest is headroom.
-  const int sockets = std::max<int>(1024, static_cast<int>(4 * daemon.topology.nodes.size() + 64));
+  // Each peer needs up to two DEALERs and both ends of their monitors. The rest is headroom.
+  const int sockets = std::max<int>(1024, static_cast<int>(7 * daemon.topology.nodes.size() + 64));
   zmq_ctx_set(daemon.context.get(), ZMQ_MAX_SOCKETS, sockets);
   const bool awaits_file = options.joins && daemon.kept.revision.number == 0;
   daemon.inquiry = std::make_unique<FileInquiry>(daemon.context.get(), daemon.topology, daemon.self->number,

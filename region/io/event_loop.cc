@@ -376,6 +376,8 @@ void EventLoop::carry_out(Now now) {
   for (auto& frame : output.frames) {
     if (parts_.ring.has(frame.to))
       parts_.ring.send(frame.to, std::move(frame.bytes));
+    else if (frame.is_copy)
+      parts_.transport.send_copy(now.monotonic, frame.to, std::move(frame.bytes));
     else
       parts_.transport.send(now.monotonic, frame.to, std::move(frame.bytes), frame.urgent);
   }

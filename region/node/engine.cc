@@ -191,6 +191,9 @@ class Engine::Impl {
     std::vector<PeerFrame> out = detour_port.take_frames();
     out.reserve(out.size() + frames.size());
     for (auto& [to, bytes] : frames) out.push_back({to, std::move(bytes)});
+    if (port.has_copies())
+      for (auto& [to, bytes] : port.take_copies())
+        if (!detours.forwarder_of(to)) out.push_back({.to = to, .bytes = std::move(bytes), .is_copy = true});
     return out;
   }
 

@@ -47,7 +47,8 @@ using region::ClientReply;
 struct PeerFrame {
   NodeNumber to{};
   Bytes bytes;
-  bool urgent = false;  // It is small, and need not wait behind the frames that a bandwidth cap holds back.
+  bool urgent = false;   // It is small, and need not wait behind the frames that a bandwidth cap holds back.
+  bool is_copy = false;  // The frame repeats acknowledgements, and takes a second connection (rule 80).
 };
 
 struct Output {

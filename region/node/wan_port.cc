@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/rows/row_key.h"
+#include "wan/core/acknowledgement_copies.h"
 
 namespace atolldb::node {
 
@@ -16,6 +17,21 @@ std::vector<NodeNumber> WanPort::slow_senders() const {
   for (const auto& [number, peer] : node_.state().peers.all())
     if (!peer.local && peer.delay.is_receiving(node_.state().now.monotonic)) out.push_back(number);
   return out;
+}
+
+bool WanPort::is_backed_up(NodeNumber node) const {
+  const region::NodeState& state = node_.state();
+  const region::Peer* peer = state.peers.find(node);
+  return peer != nullptr && !peer->local && peer->delay.is_sending(state.now.monotonic) &&
+         state.compatibility.allows(region::Feature::link_lanes);
+}
+
+void WanPort::send(NodeNumber to, BytesView message) {
+  node_.work().out.send_encoded(to, message);
+  if (!is_backed_up(to) || !wan::is_acknowledgement(message)) return;
+  Bytes& frame = copies_[to];
+  if (frame.empty()) frame = node_.frame_header().append(region::kCopiesMark);
+  frame += message;
 }
 
 std::vector<PartitionId> WanPort::coordinated() const {

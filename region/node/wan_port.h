@@ -1,6 +1,9 @@
 #pragma once
 // Implements wan::Port, through which the replication streams between regions use their region::Node.
 
+#include <map>
+#include <utility>
+
 #include "region/core/node.h"
 #include "wan/core/port.h"
 
@@ -22,6 +25,7 @@ class WanPort final : public wan::Port {
     return node_.state().peers.delay(node_.state().now, node);
   }
   std::vector<NodeNumber> slow_senders() const override;
+  bool is_backed_up(NodeNumber node) const override;
   uint32_t process(NodeNumber node) const override {
     const region::Peer* peer = node_.state().peers.find(node);
     return peer == nullptr ? 0 : peer->random;
@@ -85,16 +89,20 @@ class WanPort final : public wan::Port {
   Placement placement() const override { return node_.state().topology.placement; }
   wan::LeafWeight weigh_leaf(PartitionId partition, uint32_t leaf, const crdt::DotSet& lacks,
                              size_t rows_max) override;
-  void send(NodeNumber to, BytesView message) override { node_.work().out.send_encoded(to, message); }
+  void send(NodeNumber to, BytesView message) override;
   void relay(PartitionId partition, NodeNumber origin, BytesView message) override;
 
   // Records whether the message that the streams handle next came through another node of this region.
   void set_relayed(bool relayed) { relayed_ = relayed; }
+  // These two offer one frame with copies of acknowledgements for each link that is backed up (rule 80).
+  bool has_copies() const { return !copies_.empty(); }
+  std::map<NodeNumber, Bytes> take_copies() { return std::exchange(copies_, {}); }
 
  private:
   region::Node& node_;
   const uint64_t backlog_sync_bytes_;
   bool relayed_ = false;
+  std::map<NodeNumber, Bytes> copies_;
 };
 
 }  // namespace atolldb::node

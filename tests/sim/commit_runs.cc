@@ -472,6 +472,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: lanes, omitted value", reply_follows_its_update},
       {"commit: lanes, sync", sync_shares_slow_link},
       {"commit: lanes, order", lanes_keep_their_promises},
+      {"commit: lanes, between regions", acknowledgements_pass_other_stream},
       {"commit: slow disk, stream", stream_meets_slow_disks},
       {"commit: slow disk, sync", sync_meets_slow_disk},
       {"commit: slow disk, writes", writes_meet_long_merge},

@@ -187,4 +187,23 @@ void lanes_keep_their_promises(uint64_t seed) {
   expect(link.has_all_arrived() && link.lanes.bytes() == 0, "the lanes lose a message");
 }
 
+// The second region's value takes 20 seconds, while the first region writes more than its stream's window.
+void acknowledgements_pass_other_stream(uint64_t seed) {
+  WorldOptions options = Stage::options(seed, 2, 1);
+  options.partitions = 1;
+  Stage s(options);
+  const Bytes large(200'000, 'l'), value(10'000, 'v');
+  s.world.slow_down(1, 0, large.size() / 20);
+  s.set(1, "large", large);
+  for (int i = 0; i < 20; ++i) s.set(0, std::to_string(i), value);
+  s.set(0, "last", "small");
+  s.world.run_for(Duration::seconds(4));
+  expect(s.holders("last", "small") == 2, "a stream waits for the opposite stream");
+  region::Request write = ReplicaStage::request(region::Op::set, "awaited", "small");
+  write.regions = 2;
+  write.deadline_ms = 1'000;
+  s.call(0, std::move(write));
+  expect(s.wait([&] { return s.world.converged(); }), "the large value does not arrive");
+}
+
 }  // namespace atolldb::sim

@@ -66,7 +66,7 @@ std::optional<Duration> Network::backlog(Instant now, uint32_t from, uint32_t to
   return now - link.transmissions.front().sent + waited_in_lanes(now, from, to);
 }
 
-void Network::send(Instant now, uint32_t from, uint32_t to, Bytes&& frame) {
+void Network::send(Instant now, uint32_t from, uint32_t to, Bytes&& frame, bool is_copy) {
   Link& link = this->link(from, to);
   ++counts_.frames;
   counts_.bytes += frame.size();
@@ -80,6 +80,7 @@ void Network::send(Instant now, uint32_t from, uint32_t to, Bytes&& frame) {
     ++counts_.lost;
     return;
   }
+  if (is_copy) return put(now + delay(from, to), from, to, link.connection, std::move(frame));
   if (try_lanes(now, from, to, frame)) return;
   const Instant sent = transmit(now, link, frame.size());
   carry(sent, from, to, std::move(frame));

@@ -63,8 +63,8 @@ class Network {
   Network(const NetworkOptions& options, std::vector<uint32_t> region_of, EventQueue& events, uint64_t seed,
           std::function<void(uint32_t, uint32_t, bool)> link_news);
 
-  // Never blocks; what cannot be taken is lost.
-  void send(Instant now, uint32_t from, uint32_t to, Bytes&& frame);
+  // Never blocks; what cannot be taken is lost. A copy (rule 80) overtakes the frames of a slow direction.
+  void send(Instant now, uint32_t from, uint32_t to, Bytes&& frame, bool is_copy = false);
   // A frame's event. False: it is held back or lost.
   bool arrive(Instant now, const Event& event, Bytes& frame);
   // A link's event: it was silent for too long, or an attempt to connect.

@@ -503,7 +503,7 @@ void World::flush(uint32_t i, std::string_view event, size_t bytes) {
   end_turn(i, event, bytes);
   if (out.revision) adopt(i, out.revision);
   for (auto& frame : out.frames)
-    network_.send(now_, i, receiver(i, machine_of_.at(raw(frame.to))), std::move(frame.bytes));
+    network_.send(now_, i, receiver(i, machine_of_.at(raw(frame.to))), std::move(frame.bytes), frame.is_copy);
   for (const pubsub::Message& message : out.messages)
     if (on_message) on_message(i, message);
   if (on_woken && machine.tracker->has_woken()) on_woken(i);

@@ -97,5 +97,21 @@ TEST_CASE("transport: a frame crosses a slow link, both ends report it while it 
   }));
 }
 
+TEST_CASE("transport: a large frame holds up a link, a copy passes it", "[wan]") {
+  Cluster cluster({1, 1});
+  cluster.topology.links.push_back({RegionId{0}, RegionId{1}, 0, 1'000});
+  Process a(cluster, 1), b(cluster, 2);
+  REQUIRE(eventually({&a, &b}, [&] { return a.up(b); }));
+  REQUIRE(a.send(b, Bytes(1U << 20, 'l')));
+  REQUIRE(eventually({&a, &b}, [&] {
+    std::vector<NodeNumber> arriving;
+    std::vector<SlowSend> sending;
+    a.transport().look(monotonic_now(), arriving, sending);
+    a.transport().send_copy(monotonic_now(), b.number(), "copy");
+    return !b.received.empty();
+  }));
+  CHECK(b.received.front().frame == "copy");
+}
+
 }  // namespace
 }  // namespace atolldb::wan

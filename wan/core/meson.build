@@ -2,6 +2,7 @@ wan_forms_lib = static_library('wan_forms', 'message_codec.cc', include_director
 wan_forms_dep = declare_dependency(link_with: wan_forms_lib, include_directories: root_inc, dependencies: crdt_dep)
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 wan_core_with_canaries = files(
+  'acknowledgement_copies.cc',
   'backlog_survey.cc',
   'backlog_syncs.cc',
   'confirmations.cc',

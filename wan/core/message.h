@@ -15,6 +15,7 @@
 namespace atolldb::wan {
 
 // Lists all messages with their type numbers. The numbers are part of the wire format and are never reused.
+// The number 45 belongs to region::kCopiesMark.
 #define ATOLL_WAN_MESSAGES(X)          \
   X(32, open, Open)                    \
   X(33, batch, Batch)                  \

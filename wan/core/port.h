@@ -42,6 +42,8 @@ class Port {
   virtual Duration delay(NodeNumber node) const = 0;
   // Returns the nodes of other regions from which a single frame is taking a long time to arrive.
   virtual std::vector<NodeNumber> slow_senders() const = 0;
+  // Returns whether the link to the node is so slow that send() makes copies of acknowledgements.
+  virtual bool is_backed_up(NodeNumber /*node*/) const { return false; }
   // Returns a number that changes each time the node starts.
   virtual uint32_t process(NodeNumber node) const = 0;
 

@@ -353,6 +353,7 @@ void Streams::sweep() {
   std::for_each(dropped_.begin(), dropped_.end(), tell);
   std::ranges::for_each(std::exchange(wanting_, {}), tell);
   reassure_slow_senders();
+  repeat_acknowledgements();
   if (++sweeps_ % kSweepsToAll == 0)
     for (const PartitionId partition : port_.coordinated())
       for (const RegionId region : port_.regions())
@@ -475,6 +476,7 @@ void Streams::invite_again() {
 void Streams::on(const Open& m) {
   if (relay_elsewhere(m.partition)) return;
   Receiving& receiving = open_receiving(m.partition, from_);
+  receiving.heard = now_.monotonic;
   receiving.reads_changes = m.reads_changes;
   receiving.told.clear();
   receiving.wanted.clear();
@@ -487,6 +489,7 @@ void Streams::on(const Batch& m) {
   const Key key{m.partition, port_.region_of(from_)};
   Receiving& receiving = open_receiving(m.partition, from_);
   ack_soon(key, receiving);
+  receiving.heard = now_.monotonic;
   for (const BytesView delta : m.deltas) receiving.unacked += delta.size();
   if (std::exchange(receiving.invited, false) && invited_ > 0) --invited_;
   if (m.was_wanted) {

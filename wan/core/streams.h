@@ -165,6 +165,7 @@ class Streams final : private MessageHandler {
     Instant invited_at;
     crdt::DotSet wanted;  // deltas that were refused since the stream last started, and their predecessors
     Instant want_at{INT64_MIN / 2};  // No earlier Ack names `wanted`.
+    Instant heard{INT64_MIN / 2};    // The last Open or Batch arrived at this time.
     LagMarks lag;
     // The oldest and the newest session watermark whose updates are not all committed here yet. The oldest is
     // kept so that some watermark is eventually reached, however fast newer watermarks arrive.
@@ -206,6 +207,7 @@ class Streams final : private MessageHandler {
   void sweep();
   void drop_gone();
   void reassure_slow_senders();
+  void repeat_acknowledgements();
   void look();
   void wake(const Key& key, Sending& sending);
   bool idle() const {

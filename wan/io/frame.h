@@ -20,6 +20,7 @@ enum class FrameKind : uint8_t {
   next_compressed = 3,
   stream_refused = 4,  // A compressed frame of the receiver could not be read.
   segment = 5,         // The body is a part of one lane's messages. Only links within a region have lanes.
+  copy = 6,  // The body is like that of `node`, and has taken the second connection (bypass_link.h).
 };
 
 // A node that reads compressed frames begins the ZeroMQ routing ids of its connections with this.

@@ -13,6 +13,7 @@
 
 #include "topology/resolver.h"
 #include "topology/tcp_progress.h"
+#include "wan/io/bypass_link.h"
 #include "wan/io/compression.h"
 #include "wan/io/curve_keys.h"
 #include "wan/io/frame.h"
@@ -65,6 +66,7 @@ class ZmqTransport final : public Transport {
 
   void adopt(Instant now, const topology::Topology& topology) override;
   bool send(Instant now, NodeNumber to, Bytes&& frame, bool urgent) override;
+  void send_copy(Instant now, NodeNumber to, Bytes&& frame) override;
   void renew(Instant now, NodeNumber peer) override;
   bool receive(Instant now, size_t frames_max, std::vector<Received>& frames,
                std::vector<LinkChange>& changes) override;
@@ -78,6 +80,7 @@ class ZmqTransport final : public Transport {
   struct Peer {
     topology::Node node;
     std::unique_ptr<PeerLink> link;  // null between two tries
+    BypassLink bypass;
     bool up = false, finding = false;
     bool reads_compressed = false;  // The routing id of the peer's last frame says this.
     Instant due{INT64_MIN};         // while the link is down: when to retry, or when the attempt times out
@@ -243,6 +246,9 @@ void ZmqTransport::connect(Instant now, Peer& peer, const sockaddr_storage& addr
   auto link = PeerLink::open(context_, topology::endpoint_of(address), peer.node.public_key, keys_, route);
   if (!link) return end(now, peer, link.error().message);
   peer.link = std::move(*link);
+  peer.bypass = BypassLink([this, address, key = peer.node.public_key] {
+    return PeerLink::open(context_, topology::endpoint_of(address), key, keys_);
+  });
   watch(peer.link->monitor_fd());
   peer.due = now + kTry;
   next_try_ = std::min(next_try_, peer.due);
@@ -260,6 +266,7 @@ void ZmqTransport::come_up(Instant now, Peer& peer) {
 void ZmqTransport::end(Instant now, Peer& peer, const std::string& why) {
   if (peer.link) epoll_ctl(control_fd_, EPOLL_CTL_DEL, peer.link->monitor_fd(), nullptr);
   peer.link.reset();
+  peer.bypass = {};
   end_stream(peer);
   if (peer.up) peer.reads_compressed = false;  // Its next process may be of an older version.
   if (peer.up && now - peer.changed > kPauseMax) peer.pause = kPause;
@@ -325,7 +332,13 @@ bool ZmqTransport::send(Instant now, NodeNumber to, Bytes&& frame, bool urgent) 
   return true;
 }
 
+void ZmqTransport::send_copy(Instant now, NodeNumber to, Bytes&& frame) {
+  if (const Peer* peer = find(to); peer != nullptr && peer->up && !cut(*peer))
+    shapers_[raw(peer->node.region)].hold(now, to, std::move(frame), true, FrameKind::copy);
+}
+
 bool ZmqTransport::transmit(Peer& peer, BytesView frame, FrameKind kind) {
+  if (kind == FrameKind::copy) return peer.bypass.send(frame);
   if (peer.link && peer.link->send(frame, kind)) return true;
   ++stats_.dropped;
   if (kind != FrameKind::node) end_stream(peer);
@@ -387,11 +400,14 @@ void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, st
     ++stats_.invalid;
     return;
   }
-  note_source(now, *peer, message.source_fd());
-  peer->reads_compressed = route.starts_with(kReadsCompressed);
   const auto head = read_head(message.bytes());
+  const bool is_copy = head && head->kind == static_cast<uint8_t>(FrameKind::copy);
+  if (!is_copy) {
+    note_source(now, *peer, message.source_fd());
+    peer->reads_compressed = route.starts_with(kReadsCompressed);
+  }
   if (!head) return refuse_frame(now, *peer, "problem=\"too short for a head\"");
-  const auto kind = static_cast<FrameKind>(head->kind);
+  const auto kind = is_copy ? FrameKind::node : static_cast<FrameKind>(head->kind);
   const FrameKind last_kind = compression_ ? FrameKind::stream_refused : FrameKind::node;
   if (head->version != kFrameVersion || kind < FrameKind::node || kind > last_kind)
     return refuse_frame(now, *peer,
@@ -449,6 +465,7 @@ bool ZmqTransport::is_arriving(Instant now, Peer& peer) {
 
 void ZmqTransport::look(Instant now, std::vector<NodeNumber>& arriving, std::vector<SlowSend>& sending) {
   for (auto& [number, peer] : peers_) {
+    peer.bypass.tick(now);
     if (cut(peer)) continue;
     if (is_arriving(now, peer)) arriving.push_back(number);
     if (!peer.up) continue;

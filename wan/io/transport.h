@@ -73,6 +73,9 @@ class Transport {
   // Never blocks. False: the peer's queue is full, the link is cut, or the peer is not in another region; the
   // frame is gone. An `urgent` frame overtakes those that a bandwidth cap holds back.
   virtual bool send(Instant now, NodeNumber to, Bytes&& frame, bool urgent = false) = 0;
+  // Sends a small frame past all that wait, over a second connection. The first frames are lost while that
+  // connection opens. Requires: the peer reads format 15.
+  virtual void send_copy(Instant now, NodeNumber to, Bytes&& frame) = 0;
   // The connection to a peer carries nothing, whatever it seems to be: opens another one in its place.
   virtual void renew(Instant now, NodeNumber peer) = 0;
   // Appends what has arrived, at most `frames_max` frames, and lets go delayed frames that are due. Link
