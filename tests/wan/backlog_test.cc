@@ -50,6 +50,18 @@ TEST_CASE("backlog: one stream may not enter now, the others do, and it keeps it
   CHECK(backlog.empty());
 }
 
+TEST_CASE("backlog: there is room for one delta at a time, the streams take turns", "[wan]") {
+  Backlog backlog;
+  for (const char* delta : {"a1", "a2", "b1", "b2"}) REQUIRE(add(backlog, delta[0] == 'a' ? kA : kB, delta));
+  for (const char* next : {"a1", "b1", "a2", "b2"}) {
+    int room = 1;
+    const auto fits = [&](BytesView) {
+      return room-- > 0 ? Backlog::Entered::yes : Backlog::Entered::not_now;
+    };
+    CHECK(drained(backlog, SIZE_MAX, fits) == std::vector<std::string>{next});
+  }
+}
+
 TEST_CASE("backlog: a delta comes before one that it lacks, it alone goes", "[wan]") {
   Backlog backlog;
   for (const char* delta : {"a1", "a2", "a3"}) REQUIRE(add(backlog, kA, delta));

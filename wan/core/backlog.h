@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
@@ -63,13 +64,17 @@ class Backlog {
   enum class Entered { yes, not_now, behind, never };
   // Streams in turn give their deltas, each in the order in which they came, until `refusals` of them may not
   // enter now. After one that never may, what came behind it goes, too: it is sent again.
+  // A stream that has made progress goes behind the refused streams, so that scarce room goes to each in
+  // turn.
   template <typename Enter>  // Entered(Stream, Delta)
   void drain(size_t refusals, const Enter& enter) {
+    std::vector<Stream> served;
     for (refusals = std::min(refusals, turns_.size()); refusals > 0 && !turns_.empty();) {
       const Stream stream = turns_.front();
       turns_.pop_front();
       Waiting& waiting = streams_.at(stream);
       std::deque<Delta>& deltas = waiting.deltas;
+      const size_t before = deltas.size();
       Entered entered = Entered::yes;
       while (!deltas.empty()) {
         entered = enter(stream, deltas.front());
@@ -79,13 +84,14 @@ class Backlog {
         deltas.pop_front();
       }
       if (entered == Entered::not_now) {
-        turns_.push_back(stream);
+        deltas.size() < before ? served.push_back(stream) : turns_.push_back(stream);
         --refusals;
         continue;
       }
       for (const Delta& delta : deltas) forget(waiting, delta);
       streams_.erase(stream);
     }
+    turns_.insert(turns_.end(), served.begin(), served.end());
   }
   // Out of turn, at most so many of those that only remove: a full disk takes them, and they make room for
   // what they wait behind. Those that may not enter either are gone through a few at a time.
