@@ -12,8 +12,9 @@ class SlowDisks : public ReplicaStage {
  public:
   static constexpr size_t kValues = 200, kValueBytes = 10'000;
 
-  SlowDisks(uint64_t seed, uint32_t regions)
-      : ReplicaStage(options(seed, regions)), slow(seed % 2 == 1 ? std::vector{x} : std::vector{y, z}) {}
+  explicit SlowDisks(const WorldOptions& chosen)
+      : ReplicaStage(chosen), slow(chosen.seed % 2 == 1 ? std::vector{x} : std::vector{y, z}) {}
+  SlowDisks(uint64_t seed, uint32_t regions) : SlowDisks(options(seed, regions)) {}
 
   // Checkpoints wait for a merge whose steps take 200 ms each.
   void begin_merges() {
@@ -87,6 +88,23 @@ void writes_meet_long_merge(uint64_t seed) {
   expect(s.have_room(), "one merge step admits all waiting writes");
   expect(std::ranges::count_if(answers, ReplicaStage::is_done) > done, "writes wait for the whole merge");
   s.end_merges();
+}
+
+// Machine y has missed more than the log keeps, and returns while z is down.
+void quorum_needs_syncing_follower(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed);
+  options.disk.log_segment_bytes = options.disk.log_bytes_max = 64U << 10;
+  SlowDisks s(options);
+  s.world.kill(s.y, false);
+  s.write_values(s.x, 60);
+  s.set(s.x, "key", "new");
+  s.world.run_for(Duration::seconds(2));
+  s.world.kill(s.z, false);
+  s.slow = {s.y};
+  s.begin_merges();
+  s.world.start(s.y);
+  s.world.run_for(Duration::seconds(4));
+  expect(s.held(s.y, "key") == "new", "the sync of a follower that the quorum needs is throttled");
 }
 
 }  // namespace atolldb::sim

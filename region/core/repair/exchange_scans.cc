@@ -59,6 +59,14 @@ uint64_t per_sender(size_t bytes, const Pulls& pulls) {
   return bytes / std::max<size_t>(senders.size(), 1);
 }
 
+// Returns whether the other replicas that can vote are too few for a write quorum.
+bool is_needed_for_quorum(const NodeState& node, const Members& members) {
+  const auto votes = [&](NodeNumber peer) { return node.peers.up(peer) && node.peers.votes(peer); };
+  return std::ranges::any_of(members.rings(), [&](const RingMembers& ring) {
+    return ring.counts(node.self) && std::ranges::count_if(ring.nodes, votes) < int64_t{ring.w};
+  });
+}
+
 DiskShares::Use disk_use_of(MovePace::Step step) {
   return step == MovePace::Step::fetch ? DiskShares::Use::sync_fetch : DiskShares::Use::sync_merge;
 }
@@ -173,9 +181,15 @@ bool Exchanges::receives_move(PartitionId id) const {
 bool Exchanges::may_receive(PartitionId id, MovePace::Step step) const {
   if (receives_move(id) && !pace_.allows(step, node_.now.monotonic)) return false;
   if (work_.disk_shares.allows_sync(node_, disk_use_of(step))) return true;
-  // A coordinator's clients wait for its merges, and for the syncs of its election.
-  return wake_(id)->coordinator() != nullptr &&
-         (step == MovePace::Step::merge || is_near(pulls_.at(id).from));
+  // A sync is exempt if clients may wait for it. A voting follower cannot tell whether the others lag too.
+  const Partition& partition = *wake_(id);
+  const auto pull = pulls_.find(id);
+  const bool is_local = pull != pulls_.end() && is_near(pull->second.from);
+  const bool votes = node_.own.standing == Standing::vote;
+  if (!is_local && step == MovePace::Step::fetch && votes) return false;
+  if (partition.coordinator() != nullptr) return true;
+  return ((is_local && votes && partition.is_member()) || is_needed_for_quorum(node_, partition.members())) &&
+         !canary("needed_sync_throttled");
 }
 
 void Exchanges::note_received(PartitionId id, MovePace::Step step, size_t bytes) {
