@@ -477,6 +477,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: slow disk, sync", sync_meets_slow_disk},
       {"commit: slow disk, writes", writes_meet_long_merge},
       {"commit: slow disk, needed sync", quorum_needs_syncing_follower},
+      {"commit: slow disk, saturation", other_region_saturates_disks},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: safe moment, short log", unshipped_write_is_dropped},

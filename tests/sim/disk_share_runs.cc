@@ -107,4 +107,20 @@ void quorum_needs_syncing_follower(uint64_t seed) {
   expect(s.held(s.y, "key") == "new", "the sync of a follower that the quorum needs is throttled");
 }
 
+// A checkpoint takes two seconds on all disks of the first region, and the second region sends many
+// memtables.
+void other_region_saturates_disks(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.disk.memtable_bytes = 256U << 10;
+  SlowDisks s(options);
+  for (const uint32_t machine : {s.x, s.y, s.z}) s.world.set_sync_time(machine, Duration::millis(100));
+  s.write_values(s.world.machine(1, 0), SlowDisks::kValues);
+  for (int i = 0; i < 50; ++i) {
+    const Instant began = s.world.now();
+    s.set(s.x, "key", "new");
+    const int64_t ms = (s.world.now() - began).as_millis();
+    expect(ms < 500, "a local write waits " + std::to_string(ms) + " ms for another region (G2)");
+  }
+}
+
 }  // namespace atolldb::sim

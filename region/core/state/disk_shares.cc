@@ -40,6 +40,7 @@ bool DiskShares::has_credit(const NodeState& node, Use use) const {
 }
 
 bool DiskShares::allows_stream(const NodeState& node, const Members& members) const {
+  if (canary("stream_has_no_share")) return !node.store.throttles();
   const auto is_behind = [](const Peer& peer) {
     return peer.disk_is_behind && !canary("stream_fills_follower");
   };
