@@ -82,6 +82,8 @@ endforeach
 test('cluster upgrade from files to commands', python, args: [files('upgrade_commands_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+test('cluster slow links', python, args: [files('slow_links_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 600)
 test('cluster causes of all alerts', python, args: [files('alert_causes_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'long', timeout: 1800)
 test('cluster contexts', python, args: [files('contexts_test.py')], env: cluster_environment,
