@@ -124,6 +124,8 @@ using RefusesPops = ProgramFlag<1 << 27>;
 // Scripts report the keys that they read without having declared them, for client-side caching.
 using ReportsReads = ProgramFlag<1 << 30>;
 using ReadOnly = Flag<1024, Op::script_alone>;
+// The script sees the same time, random numbers and counts of subscribers in every run.
+using IsRepeatable = Flag<1 << 29, Op::script_alone>;
 // The commands are independent requests of a pipeline (rule 50), so large replies make the request fail.
 using IsBundle = Flag<1 << 20, Op::transaction, Op::transaction_read>;
 // The request pops from or reads its key for a client that may block, or that has been woken (rule 43).

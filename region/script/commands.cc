@@ -207,7 +207,7 @@ void Commands::publish(Run& run, const Command& command, const std::vector<Bytes
   if (!run.budget.spend(kPublishSteps)) return;
   run.message_bytes += bytes;
   run.messages.push_back({kind, Bytes(words[1]), Bytes(words[2])});
-  reply.integer(*subscribers);
+  reply.integer(region::arg::IsRepeatable::of(run.script) ? 0 : *subscribers);
 }
 
 void Commands::run_on_keys(Run& run, const Command& command, const std::vector<BytesView>& words,

@@ -1,10 +1,16 @@
 #!/usr/bin/env python3
 """A program that was written for one Redis server works in database 0, or its operator learns why it does not."""
 
+import hashlib
+import http.client
+import json
+
 from cluster import SharedClusterTest, main
 from redis_server import RedisServer
 from resp_client import Client
 
+HTTP_PORT_OFFSET = 1000  # from a node's Redis port
+ADD = "return redis.call('INCRBY', KEYS[2], KEYS[1])"
 BOTH_KEYS = ("EVAL", "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2])", 2, "a", "b")
 
 
@@ -15,6 +21,34 @@ class DefaultDatabase(SharedClusterTest):
         script = "return redis.call('INCR', KEYS[1]) > tonumber(KEYS[2]) and 1 or 0"
         with Client(self.cluster.port("eu-1")) as client:
             self.assertEqual([client.call("EVAL", script, 2, "sent", 2) for _ in range(4)], [0, 0, 1, 1])
+
+    def test_a_script_in_a_transaction_joins_the_group_that_it_uses(self):
+        loaded, add = ADD + " -- loaded", ("EVAL", ADD, 2, 10, "n")
+        digest = hashlib.sha1(loaded.encode()).hexdigest()
+        cases = [([add], [10]),
+                 ([("SET", "n", 1), add, ("SET", "10", 1), ("INCR", "n")], ["OK", 11, "OK", 12]),
+                 ([("DEL", "10"), ("EVAL", "return redis.call('INCR', 'n')", 0), ("GET", "n")], [1, 13, b"13"]),
+                 ([("SCRIPT", "LOAD", loaded), ("EVALSHA", digest, 2, 7, "n")], [digest.encode(), 20]),
+                 ([("EVALSHA", digest, 2, 5, "n"), ("RENAME", "n", "m"), add, ("GET", "m")], [25, "OK", 10, b"25"]),
+                 ([("EVAL", "return #KEYS", 2, "a", "b")], [2])]
+        with Client(self.cluster.port("eu-1")) as client:
+            client.raw(b"".join(Client.encode(*words) for case in cases for words in [("MULTI",), *case[0], ("EXEC",)]))
+            for commands, replies in cases:
+                self.assertEqual([client.read() for _ in range(len(commands) + 2)][-1], replies)
+            for touch, replies in (("GET", [20]), ("DEL", None)):
+                commands = [("WATCH", "n"), (touch, "n"), ("MULTI",), add, ("EXEC",)]
+                self.assertEqual([client.call(*words) for words in commands][-1], replies)
+
+    def test_a_script_with_an_idempotency_key_runs_once(self):
+        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.port("eu-1") + HTTP_PORT_OFFSET)
+        self.addCleanup(connection.close)
+        any_key = "return redis.call('INCR', '{once}' .. math.random(1e6)) and redis.call('INCRBY', KEYS[2], KEYS[1])"
+        for number, script in enumerate((ADD, any_key) * 3):
+            connection.request("POST", "/v1/redis", json.dumps(["EVAL", script, "2", "5", "once"]),
+                               {"Idempotency-Key": str(number % 2)})
+            response = connection.getresponse()
+            self.assertEqual(response.status, 200, response.read())
+        self.assertEqual(self.cluster.atoll("get", "once"), "10")
 
     def test_dev_up_gives_the_url(self):
         self.assertRegex(self.cluster.dev("up").stdout, f"(?s)redis://127.0.0.1:{self.cluster.port('eu-1')}/1.*--whole")

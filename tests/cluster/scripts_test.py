@@ -124,7 +124,7 @@ class ScriptsTest(SharedClusterTest):
         self.assert_error(node.call("EVAL_RO", "return 1", 1, "atoll:topology:1"), "^NOPERM")
         node.call("MULTI")
         node.call("SET", "aborted", 1)
-        node.call("EVAL", "return redis.call('GET', KEYS[2])", 2, "aborted", "b")
+        node.call("EVAL", "return redis.call('MGET', KEYS[1], KEYS[2])", 2, "aborted", "b")
         self.assert_error(node.call("EXEC"), "^EXECABORT .*CROSSSLOT .* hash tag.* /1")
         self.assertIsNone(node.call("GET", "aborted"))
 

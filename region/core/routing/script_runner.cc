@@ -1,6 +1,7 @@
 #include "region/core/routing/script_runner.h"
 
 #include "region/core/state/patience.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
@@ -57,9 +58,11 @@ bool ScriptRunner::advance(const Job& job, std::unique_ptr<Interpreter::Running>
     reject(node_, work_, job.to, Errc::unavailable, kScriptWasStopped);
   } else {
     const uint64_t steps = ScriptTurns::steps_of_turn(node_.clears.at_once_max, running == nullptr);
-    if (!running)
-      running = node_.host.interpreter->begin_script(job.request,
-                                                     {nullptr, node_.agreed_time_ms(), work_.prng.next()});
+    if (!running) {
+      const bool repeats = arg::IsRepeatable::of(job.request);
+      running = node_.host.interpreter->begin_script(
+          job.request, {nullptr, repeats ? 0 : node_.agreed_time_ms(), repeats ? 0 : work_.prng.next()});
+    }
     uint64_t steps_left = steps;
     std::optional<Interpreter::Ran> ran = running->resume(steps_left);
     work_.scripts.spend(steps - steps_left);

@@ -1,11 +1,10 @@
 // Script commands. The Redis port caches sources by digest, and sends the source to the node that runs it.
 
-#include <algorithm>
-
 #include "region/request/arguments.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/script_call.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/protocol/script_digest.h"
 
@@ -24,46 +23,13 @@ std::optional<Failure> too_long(BytesView text, const Node* node) {
                                            (is_upgraded ? "" : " until every node runs version 0.6"));
 }
 
-template <typename Word>
-bool names_several_groups(const Placement& placement, const Word* first, size_t count, uint8_t database) {
-  const Word* const end = first + count;
-  while (first != end && first->empty()) ++first;
-  return first != end && std::any_of(first + 1, end, [&](BytesView key) {
-           return !key.empty() && !placement.are_in_one_group({key, database}, {BytesView(*first), database});
-         });
-}
-
-// With slots, an empty key decides nothing, because libraries declare it in place of a key that they omit.
-// Some libraries also pass numbers as keys. If the names lie in several groups, the first key that the script
-// uses therefore decides. A transaction has planned its steps by the first name, which then has to decide.
-std::optional<BytesView> first_key_of(const Conversation& c, const Node& node, bool is_alone) {
-  const auto keys = static_cast<size_t>(parse_number(c.words[2]).value_or(0));
-  if (keys > 1 && is_alone && names_several_groups(node.placement, &c.words[3], keys, c.database))
-    return std::nullopt;
-  for (size_t i = 0; i < keys; ++i)
-    if (!c.words[3 + i].empty() || !node.placement.by_slots) return c.words[3 + i];
-  return std::nullopt;
-}
-
-// Requires: script_fault() has found no error. At a coordinator, KeyCommands adds the transaction's rights.
-Request script_request(const Conversation& c, const Node& node, region::KnownScripts::Source source,
-                       std::optional<BytesView> key, bool read_only) {
-  const auto keys = static_cast<size_t>(parse_number(c.words[2]).value_or(0));
-  Request request = request_of(!key        ? Op::script_alone
-                               : read_only ? Op::script_read
-                                           : Op::script,
-                               key.value_or(BytesView()));
-  request.source = std::move(source);
-  const Words arguments = c.words.from(3 + keys);
-  if (node.placement.by_slots) {
-    request.args.reserve(region::kGroupArgs + arguments.size());
-    region::use_group(request, node.access->key_rights(c.session != nullptr ? c.session->who : c.who));
-    for (size_t i = 0; i < keys; ++i) region::declare_key(request, c.words[3 + i]);
-  }
-  request.args.insert(request.args.end(), arguments.begin(), arguments.end());
+// At a coordinator, KeyCommands adds the transaction's rights.
+Request script_request(const Conversation& c, const Node& node, const ScriptCall& script,
+                       region::KnownScripts::Source source, std::optional<BytesView> key, bool read_only) {
+  Request request =
+      script.request(std::move(source), key, read_only,
+                     node.access->key_rights(c.session != nullptr ? c.session->who : c.who), c.grant);
   region::arg::Resp3::set(request, c.reply.three());
-  region::arg::ReadOnly::set(request, read_only && !key);
-  c.grant.add_to(request);
   return request;
 }
 
@@ -99,7 +65,6 @@ Request lookup_of(const Node& node, const Words<Bytes>& digests) {
 // EVAL caches the source at once, because clients send EVALSHA after an EVAL without waiting for its reply.
 template <bool by_digest, bool read_only>
 Routine eval(Conversation& c, const Node& node) {
-  const bool is_alone = c.may_restart;  // No command of a transaction may restart.
   const Bytes digest = by_digest ? lower(c.words[1]) : script_digest(c.words[1]);
   region::KnownScripts::Source text = node.scripts->find(digest);
   const bool is_new = !by_digest && text == nullptr;
@@ -115,14 +80,15 @@ Routine eval(Conversation& c, const Node& node) {
   }
   if (text == nullptr)
     co_return c.reply.error(Failure(ErrorCode::no_script, "No matching script. Please use EVAL."));
-  const std::optional<BytesView> key = first_key_of(c, node, is_alone);
+  const ScriptCall script(c.words, c.database, node.placement);
+  const std::optional<BytesView> key = script.deciding_key();
   // A script without a key runs on this node until it uses a key.
   const bool may_move = !key && node.placement.by_slots && !c.is_in_group;
   c.asks_again |= may_move;
-  Request call = script_request(c, node, text, key, read_only);
+  Request call = script_request(c, node, script, text, key, read_only);
   Response ran = co_await c.ask(std::move(call));
   if (may_move && !ran.values.empty()) {
-    Request moved = script_request(c, node, text, ran.values.front(), read_only);
+    Request moved = script_request(c, node, script, text, ran.values.front(), read_only);
     moved.key.move_to(static_cast<uint8_t>(ran.number));
     region::arg::FirstDatabasePlusOne::set(moved, static_cast<uint8_t>(c.database + 1));
     c.names_databases = c.awaits_turn = true;
@@ -227,7 +193,7 @@ std::optional<Failure> script_fault(const Command& command, const std::vector<By
             "together in the fields of one hash, run a script for each key, or move to a cluster with "
             "placement by slots");
   if (*keys > 1 && !node->has_format_15() &&
-      names_several_groups(node->placement, &words[3], static_cast<size_t>(*keys), database))
+      names_several_groups(node->placement, Words<BytesView>(words), static_cast<size_t>(*keys), database))
     return cross_slot("the keys of the script are not in one group");
   if (!command.has(kByDigest))
     if (auto fault = too_long(words[1], node)) return fault;

@@ -5,6 +5,7 @@
 
 #include "region/resp/connection/request_order.h"
 #include "region/resp/dispatch/one_group.h"
+#include "region/resp/dispatch/script_call.h"
 #include "region/resp/transactions/execution.h"
 
 namespace atolldb::resp {
@@ -51,6 +52,9 @@ std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Nod
     if (!key || (group && node.placement.group_of(*key) != *group) || is_atolls_own(command))
       return std::nullopt;
     if (command.has(Command::kByDigest) && node.scripts->find(lower(queued.words[1])) == nullptr)
+      return std::nullopt;
+    if (command.has(Command::kScript) &&
+        ScriptCall(Words<Bytes>(queued.words), session.database, node.placement).is_ambiguous())
       return std::nullopt;
     group = node.placement.group_of(*key);
   }

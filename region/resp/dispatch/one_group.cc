@@ -5,6 +5,7 @@
 #include "region/request/request_own_keys.h"
 #include "region/request/write_checks.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/script_call.h"
 #include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
@@ -55,10 +56,9 @@ bool spans_one_group(const Command& command, std::span<const BytesView> words, u
          std::ranges::any_of(keys_of(command, words), [&](BytesView key) { return key != first->bytes(); });
 }
 
-GroupCall call_of_command(const Conversation& c, const Node& node) {
-  const std::vector<BytesView> words(c.words.begin(), c.words.end());
-  const std::vector<KeyView> keys =
-      placed_keys_of(*find_command(words.front()), words, c.database, node.placement);
+namespace {
+GroupCall call_on_keys(const Conversation& c, const Node& node, const std::vector<BytesView>& words,
+                       const std::vector<KeyView>& keys) {
   GroupCall call(keys.front(), c.writes);
   call.add(words, std::min<size_t>(GroupCall::kCommandMs * keys.size(), region::kDeadlineDefaultMs));
   if (node.placement.by_slots) {
@@ -67,6 +67,13 @@ GroupCall call_of_command(const Conversation& c, const Node& node) {
   }
   region::arg::Resp3::set(call.request, c.reply.three());
   return call;
+}
+}  // namespace
+
+GroupCall call_of_command(const Conversation& c, const Node& node) {
+  const std::vector<BytesView> words(c.words.begin(), c.words.end());
+  return call_on_keys(c, node, words,
+                      placed_keys_of(*find_command(words.front()), words, c.database, node.placement));
 }
 
 void write_last_reply(Conversation& c, Response&& response) {
@@ -93,7 +100,7 @@ Routine run_checked(Conversation& c, const Node& node) {
                 "found an Idempotency-Key with a command that names no key, or keys of several "
                 "groups; name the keys of one group, or leave the header out"));
   region::WriteChecks checks = region::decode_checks(c.session->write_checks).value();
-  Request request = call_of_command(c, node).next_request();
+  region::KnownScripts::Source text;
   const bool runs_script = command.entry == EntryKind::script;
   if (runs_script && !command.has(Command::kByDigest))
     node.scripts->add(script_digest(c.words[1]), c.words[1]);
@@ -102,12 +109,26 @@ Routine run_checked(Conversation& c, const Node& node) {
     Request lookup = request_of(Op::find_scripts, {});
     lookup.args.push_back(digest);
     if (node.scripts->find(digest) == nullptr) co_await c.ask(std::move(lookup));
+    text = node.scripts->find(digest);
     // NOSCRIPT is not recorded, because the client goes on with EVAL under the same idempotency key.
-    if (const auto text = node.scripts->find(digest))
-      request.args.push_back(*text);
-    else
-      checks.kept_ms = 0;
+    if (!text) checks.kept_ms = 0;
   }
+  std::vector<KeyView> keys = placed_keys_of(command, words, c.database, node.placement);
+  std::optional<Key> used;
+  if (runs_script && (text || !command.has(Command::kByDigest))) {
+    const ScriptCall script(c.words, c.database, node.placement);
+    if (script.is_ambiguous()) {
+      Request probe = script.request(text ? text : std::make_shared<const Bytes>(c.words[1]), std::nullopt,
+                                     false, node.access->key_rights(c.who), c.grant);
+      region::arg::IsRepeatable::set(probe, true);  // A retry has to find the same key, which has the record.
+      const Response found = co_await c.ask(std::move(probe));
+      if (c.failed(found)) co_return;
+      used = script.key_found_by(found);
+      if (used) keys = script.keys_in_group_of(*used);
+    }
+  }
+  Request request = call_on_keys(c, node, words, keys).next_request();
+  if (text) request.args.push_back(*text);
   if (c.publishes) c.grant.add_to(request);
   request.args.front() = region::encode_checks(checks);
   region::arg::HasChecks::set(request, true);

@@ -87,7 +87,14 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       grant_(grant_of(node, session.who, session)),
       rights_(node.access->key_rights(session.who)),
       held_keys_(plan_, node, name_, grant_, rights_) {
-  if (!adopt(first_steps(plan_, grouping, node))) messages_.take();
+  if (plan_.scripts_to_probe().empty())
+    plan_steps(random);
+  else
+    steps_.push_back({.kind = Step::Kind::probe});
+}
+
+void Execution::plan_steps(Prng& random) {
+  if (!adopt(first_steps(plan_, grouping_, node_))) messages_.take();
   if (needs_name(steps_, watched_)) name_ = random_place(random);
 }
 
@@ -168,6 +175,7 @@ Routine Execution::routine(Conversation& conversation) {
   if (step.kind == Step::Kind::combine)
     return held_keys_.run(conversation, step, steps_, watched_.tokens.empty());
   if (step.kind == Step::Kind::dry_run) return run_dry(conversation, step.position);
+  if (step.kind == Step::Kind::probe) return probe_scripts(conversation);
   if (step.kind == Step::Kind::unhold) return held_keys_.release(conversation);
   if (step.kind == Step::Kind::fetch) return fetch_replies(conversation);
   if (step.kind == Step::Kind::publish) return publish_messages(conversation);

@@ -78,6 +78,8 @@ class Execution {
 
   bool is_stopped() const { return stopped_by_.code != ErrorCode::none; }
   bool has_ended() const { return steps_.empty() && running_.empty() && messages_.empty(); }
+  Routine probe_scripts(Conversation& c);
+  void plan_steps(Prng& random);
   bool adopt(Result<std::deque<Step>>&& steps);
   bool is_fetch_due() const;
   bool replies_must_wait(const Step& step) const;
@@ -109,7 +111,7 @@ class Execution {
   const Grouping grouping_;
   const std::shared_ptr<const Transaction> transaction_;
   const WatchedKeys watched_;
-  const TransactionPlan plan_;
+  TransactionPlan plan_;
   std::deque<Step> steps_;    // the steps that have not begun
   std::deque<Step> running_;  // in the order in which they began
   TransactionReplies replies_;

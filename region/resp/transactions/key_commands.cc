@@ -23,10 +23,9 @@ bool is_within(const KeyScope& scope, const Command& command, std::span<const By
   if ((command.flags & Command::kAtOnce) != 0) return false;
   if (walks_database(command)) return scope.contains_database(database);
   const auto is_in_scope = [&](BytesView key) { return scope.contains({key, database}); };
-  if (!command.has(Command::kScript) || !scope.has_group())
-    return !keys.empty() && std::ranges::all_of(keys, is_in_scope);
-  const auto first = std::ranges::find_if_not(keys, &BytesView::empty);
-  return first == keys.end() || is_in_scope(*first);
+  if (command.has(Command::kScript) && scope.has_group())
+    return true;  // The script's own commands are checked.
+  return !keys.empty() && std::ranges::all_of(keys, is_in_scope);
 }
 
 Error malformed_transaction(const std::string& found) {

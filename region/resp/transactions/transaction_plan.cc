@@ -213,6 +213,7 @@ class Planner {
   }
 
   void add(uint32_t index) {
+    if (plan_.is_placed_script(index)) return add_to_group(plan_.keys_of(index).front(), {index, 0}, true);
     const QueuedCommand& queued = commands_[index];
     const Command& command = *queued.command;
     const uint8_t database = plan_.database_of(index);
@@ -522,11 +523,6 @@ TransactionPlan::TransactionPlan(const std::vector<QueuedCommand>& commands, uin
     if (selected >= 0 && selected < kDatabases) database = static_cast<uint8_t>(selected);
     databases_.push_back(database);
   }
-}
-
-std::vector<KeyView> TransactionPlan::keys_of(uint32_t command) const {
-  return placed_keys_of(*commands_[command].command, commands_[command].views(), database_of(command),
-                        placement_);
 }
 
 std::span<const KeyView> TransactionPlan::watched_in_group_of(KeyView key) const {

@@ -43,6 +43,7 @@ struct Step {
   enum class Kind : uint8_t {
     command,  // runs one whole command, as if its client had just sent it
     group,    // runs all commands of one group as one update
+    probe,    // finds the groups of scripts, before the other steps are planned (script_call.h)
     combine,  // locks keys, and runs the commands that combine them (held_keys.h)
     dry_run,  // finds the refusals of groups before later writes overtake those groups (step_order.h)
     fetch,    // fetches more replies of a group that has ended; added only during execution
@@ -92,6 +93,12 @@ class TransactionPlan {
   TransactionPlan(const std::vector<QueuedCommand>& commands, uint8_t database, const WatchedKeys& watched,
                   const Placement& placement, bool is_lone = false);
 
+  // Returns the scripts whose groups have to be found before the steps are planned.
+  std::vector<uint32_t> scripts_to_probe() const;
+  // Adds a script to the group of `key`, or else to the group of its first declared key.
+  void place_script(uint32_t command, std::optional<Key> key);
+  bool is_placed_script(uint32_t command) const { return script_keys_.contains(command); }
+
   // Returns the steps. An error holds the text of a Redis error, and means that the transaction must stop.
   Result<std::deque<Step>> steps(Grouping grouping) const;
   // Plans the commands from `first` on again, without locks and watch checks, after a `combine` step gave up.
@@ -117,6 +124,7 @@ class TransactionPlan {
   std::map<KeyView, std::vector<KeyView>, KeyLess> watched_groups_;  // the watched keys of each group
   const bool is_lone_;
   std::vector<uint8_t> databases_;  // indexed like commands_
+  std::map<uint32_t, Key> script_keys_;
 };
 
 // Returns the arguments with which a piece runs. The piece's command must not combine keys.

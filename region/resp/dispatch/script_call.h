@@ -1,0 +1,52 @@
+#pragma once
+// Builds the requests of EVAL and its variants, and finds the group of keys that a script uses.
+//
+// Some libraries pass numbers as keys, so the declared keys may lie in several groups. The first key that the
+// script uses then decides. A probe finds that key: it runs the script on this node until the script uses a
+// key, and has no effect.
+
+#include <algorithm>
+#include <optional>
+
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+// Empty keys do not count, because libraries declare them in place of keys that they omit.
+template <typename Word>
+bool names_several_groups(const Placement& placement, const Words<Word>& words, size_t keys,
+                          uint8_t database) {
+  if (keys < 2) return false;
+  const auto end = words.from(3 + keys).begin();
+  const auto first = std::find_if(words.from(3).begin(), end, [](BytesView key) { return !key.empty(); });
+  return first != end && std::any_of(first + 1, end, [&](BytesView key) {
+           return !key.empty() && !placement.are_in_one_group({key, database}, {BytesView(*first), database});
+         });
+}
+
+// Describes a command in which script_fault() has found no error.
+struct ScriptCall {
+  ScriptCall(const Words<Bytes>& command, uint8_t in_database, const Placement& of_cluster)
+      : words(command),
+        keys(static_cast<size_t>(parse_number(command[2]).value_or(0))),
+        database(in_database),
+        placement(of_cluster) {}
+
+  bool is_ambiguous() const { return names_several_groups(placement, words, keys, database); }
+  // Returns the declared key that decides the group, unless there is none or the call is ambiguous.
+  std::optional<BytesView> deciding_key() const;
+  // Without a key, the request is a probe.
+  Request request(region::KnownScripts::Source source, std::optional<BytesView> key, bool read_only,
+                  Bytes&& rights, const pubsub::Grant& grant) const;
+  // Returns the key that a probe has found, unless the script uses no key or has selected another database.
+  std::optional<Key> key_found_by(const Response& probe) const;
+  // Returns the given key, and then the other declared keys of its group.
+  std::vector<KeyView> keys_in_group_of(KeyView first) const;
+
+  const Words<Bytes> words;
+  const size_t keys;
+  const uint8_t database;
+  const Placement& placement;
+};
+
+}  // namespace atolldb::resp
