@@ -157,6 +157,7 @@ class RdbWalk {
   void read_property() {
     const std::string name = first_line(), value = first_line();
     if ((name == "aof-base" || name == "aof-preamble") && value == "1") facts_.is_aof_base = true;
+    if (name == "lua") facts_.has_scripts = true;
     if (name == "slot-info") facts_.is_cluster_node = true;
   }
 

@@ -23,6 +23,7 @@ struct RdbFacts {
   bool has_checksum = false;
   bool is_aof_base = false;      // Later writes are in other files of an append-only log.
   bool is_cluster_node = false;  // Only some formats say so.
+  bool has_scripts = false;      // Only some snapshots of Redis 6 and older include cached scripts.
 };
 
 bool begins_as_rdb(BytesView head);

@@ -70,15 +70,17 @@ class DefaultDatabase(SharedClusterTest):
 
     def test_an_import_warns_of_scripts_and_moves(self):
         with RedisServer() as server, Client(server.port) as client:
-            def warnings():
-                return self.cluster.run("import", server.url, "-t", self.cluster.topology).stderr
+            def warnings(source=server.url):
+                client.call("SAVE")
+                return self.cluster.run("import", source, "-t", self.cluster.topology).stderr
 
             client.call("RPUSH", "jobs", 1)
             self.assertNotIn("--whole", warnings())
             client.call("EVAL", "redis.call('RPOPLPUSH', 'jobs', 'taken')", 0)
             self.assertRegex(warnings(), "EVAL, RPOPLPUSH.*database 0.*--whole")
+            self.assertRegex(warnings(server.file), "has lists.*database 0.*--whole")
             client.call("MOVE", "taken", 1)
-            self.assertNotIn("--whole", warnings())
+            self.assertNotIn("--whole", warnings() + warnings(server.file))
 
 
 if __name__ == "__main__":

@@ -123,18 +123,26 @@ void warn_of_spread_databases(const backup::Arguments& arguments, RedisSource& s
     return;  // The clients of a Redis Cluster already use hash tags.
   const auto used = used_commands(source);
   if (!used) return;
-  std::string names, databases;
+  std::string names;
   for (const UsedCommand& one : *used)
     if (const resp::Command* command = resp::find_command(one.name);
         command != nullptr && command->has(resp::Command::kScript | resp::Command::kOneGroup))
       names += (names.empty() ? "" : ", ") + one.name;
   if (names.empty() || !source.ask_keyspace()) return;
-  for (const uint64_t database : source.databases())
+  const auto& databases = source.databases();
+  warn_if_spread(arguments, "clients of " + source.name() + " run " + names,
+                 {databases.begin(), databases.end()}, placement);
+}
+
+void warn_if_spread(const backup::Arguments& arguments, const std::string& evidence,
+                    const std::set<uint64_t>& used, const Placement& placement) {
+  std::string databases;
+  for (const uint64_t database : used)
     if (database < kDatabases && !placement.is_whole(static_cast<uint8_t>(database)))
       databases += (databases.empty() ? "" : ", ") + std::to_string(database);
   if (databases.empty()) return;
   arguments.warn(
-      "clients of " + source.name() + " run " + names + ", but this cluster spreads database " + databases +
+      evidence + ", but this cluster spreads database " + databases +
       " over its nodes. There, these commands fail with CROSSSLOT unless their keys share a hash tag. "
       "A cluster that is created with --whole 0-15 has no such limit");
 }

@@ -1,6 +1,7 @@
 #pragma once
 // The imports from Redis, apart from their command line (docs/operations/migrating.md).
 
+#include <set>
 #include <string>
 
 #include "tools/atoll/transfer/cluster/arguments.h"
@@ -29,5 +30,8 @@ void warn_of_commands(const backup::Arguments& arguments, RedisSource& source);
 // the cluster spreads over its nodes.
 void warn_of_spread_databases(const backup::Arguments& arguments, RedisSource& source,
                               const Placement& placement);
+// Gives that warning for those of the databases `used` that are not whole. `evidence` names the commands.
+void warn_if_spread(const backup::Arguments& arguments, const std::string& evidence,
+                    const std::set<uint64_t>& used, const Placement& placement);
 
 }  // namespace atolldb::tools::migration

@@ -25,6 +25,13 @@ class RdbImport {
       limits_.value_bytes_max = share;
       if (Status checked = check(); !checked) return backup::unwritten(checked.error());
     }
+    // A file does not record commands. Most programs that keep queues in lists use scripts or moves.
+    if (!facts_.is_cluster_node)
+      warn_if_spread(
+          arguments_,
+          file_.name() + (facts_.has_scripts ? " has scripts for EVAL"
+                                             : " has lists, on which programs often run EVAL or LMOVE"),
+          facts_.has_scripts ? databases_ : databases_with_lists_, cluster->topology().placement);
     const backup::Source source = [this](const backup::LineVisitor& visit) { return walk_lines(visit); };
     return backup::import_lines(arguments_, *cluster, file_.name(), source,
                                 [this] { return Result<uint64_t>(skipped_); });
@@ -42,6 +49,11 @@ class RdbImport {
            (!selection.database || *selection.database == entry.database);
   }
 
+  void note_database(const crdt::Piece& piece) {
+    databases_.insert(piece.key.database());
+    if (piece.kind == crdt::Piece::Kind::list) databases_with_lists_.insert(piece.key.database());
+  }
+
   Status check() {
     Findings findings;
     const auto facts = find(findings);
@@ -56,6 +68,7 @@ class RdbImport {
     if (facts->is_cluster_node)
       arguments_.warn(file_.name() +
                       " comes from one node of a Redis Cluster; import the file of every primary");
+    facts_ = *facts;
     skipped_ = findings.keys();
     return findings.judge(arguments_, file_.name(), options_.skips_unsupported);
   }
@@ -74,7 +87,8 @@ class RdbImport {
                                         return selects(entry);
                                       },
                                   .piece =
-                                      [&](crdt::Piece&&, bool) {
+                                      [&](crdt::Piece&& piece, bool) {
+                                        note_database(piece);
                                         has_pieces = true;
                                         return ok();
                                       },
@@ -110,6 +124,8 @@ class RdbImport {
   // The offsets of large keys whose first pieces Atoll could hold. Such a key is skipped whole.
   std::set<uint64_t> partly_fit_;
   uint64_t skipped_ = 0;
+  rdb::RdbFacts facts_;
+  std::set<uint64_t> databases_, databases_with_lists_;
 };
 
 }  // namespace
