@@ -29,7 +29,7 @@ x-node: &node
 
 services:
   # This service creates the topology file and the keys, unless the volume already has them. It also makes the
-  # nodes announce their published cluster ports.
+  # nodes announce their published ports to cluster clients and Sentinel clients.
   setup:
     <<: *container
     build: {context: ., dockerfile: Containerfile}
@@ -49,6 +49,17 @@ services:
         ap-1 = "127.0.0.1:13201"
         ap-2 = "127.0.0.1:13202"
         ap-3 = "127.0.0.1:13203"' >>/var/lib/atoll/atolld.toml
+        grep -qF '[sentinel.announce]' /var/lib/atoll/atolld.toml || echo '
+        [sentinel.announce]
+        eu-1 = "127.0.0.1:7001"
+        eu-2 = "127.0.0.1:7002"
+        eu-3 = "127.0.0.1:7003"
+        us-1 = "127.0.0.1:7101"
+        us-2 = "127.0.0.1:7102"
+        us-3 = "127.0.0.1:7103"
+        ap-1 = "127.0.0.1:7201"
+        ap-2 = "127.0.0.1:7202"
+        ap-3 = "127.0.0.1:7203"' >>/var/lib/atoll/atolld.toml
     volumes: ["cluster:/var/lib/atoll"]
     network_mode: none
     healthcheck: {disable: true}

@@ -115,6 +115,7 @@ class Compose(ContainerTest):
         for name, service in services.items():
             published, = (port.removesuffix(":13000") for port in service["ports"] if port.endswith(":13000"))
             self.assertRegex(redis(self.names[name], "cluster", "nodes", port=13000), published + r"@\S+ myself")
+        self.assertRegex(redis(self.names["us-1"], "sentinel", "master", "db1"), r"127\.0\.0\.1\s+port\s+710[123]")
 
 
 if __name__ == "__main__":
