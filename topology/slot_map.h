@@ -6,6 +6,7 @@
 #include <array>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -65,8 +66,13 @@ struct SentinelMap {
   // Holds an index into `members` for each database, or nothing while clients should ask another node.
   std::array<std::optional<uint16_t>, kDatabases> primaries;
   bool has_changed = false;  // The reader resets this.
-  bool is_down = true;       // This node is starting or cut off.
-  bool has_clients = false;  // Some node of the region was asked for a primary. The reader also sets this.
+
+  // Most libraries ask the Sentinels again only after their connection has closed. A node that is cut off
+  // therefore closes the connections of the machines that have asked any node of the region.
+  static constexpr size_t kAskersMax = 1'024, kClientHostsMax = 16'384;
+  std::map<std::string, Instant> askers;        // The reader adds each machine with Instant::never().
+  std::map<std::string, Instant> client_hosts;  // Each machine has the time of its latest report.
+  bool must_dismiss = false;                    // This is set once in each outage, and the reader resets it.
 };
 
 }  // namespace atolldb::topology

@@ -14,8 +14,8 @@ class Error(Exception):
 
 
 class Client:
-    def __init__(self, port, timeout=120):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=timeout)
+    def __init__(self, port, timeout=120, source=None):
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout, source and (source, 0))
         self.file = self.socket.makefile("rb")
 
     def __enter__(self):

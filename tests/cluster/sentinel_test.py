@@ -67,6 +67,7 @@ class Protocol(SentinelTest):
     @long_only
     def test_a_cut_off_node_dismisses_the_clients_of_another_sentinel(self):
         self.cluster = self.enterContext(Cluster(regions="eu", partitions=4))
+        other_machine = self.enterContext(Client(self.cluster.port("eu-1"), source="127.0.0.7"))
         with self.connect("eu-1") as client, self.connect("eu-2") as sentinel:
             sentinel.call("SENTINEL", "MASTERS")
             time.sleep(3)  # No reply shows whether eu-1 has heard of that question.
@@ -74,6 +75,7 @@ class Protocol(SentinelTest):
             self.cluster.kill("eu-2")
             self.cluster.kill("eu-3")
             self.assertTrue(client.at_end())
+            self.assertEqual(other_machine.call("PING"), "PONG")
 
     @long_only
     def test_nodes_have_names_and_addresses_but_no_cluster_port(self):

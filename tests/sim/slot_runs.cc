@@ -1,5 +1,7 @@
 #include "tests/sim/slot_runs.h"
 
+#include <utility>
+
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {
@@ -47,13 +49,23 @@ class SlotStage : public Stage {
     watch(2000, false);
   }
 
+  // A client has asked another node for the primary.
   void cut_off(uint32_t machine) {
+    world.sentinel_map((machine + 1) % world.machines()).askers["127.0.0.7"] = Instant::never();
+    watch(500, false);
     for (uint32_t other = 0; other < world.machines(); ++other)
       if (other != machine) world.cut(machine, other);
     watch(2500, false);
     expect(world.slot_map(machine).is_down, "a node that is cut off offers its map");
     expect(!world.sentinel_map(machine).primaries[1], "a node that is cut off names a primary");
     expect_leaders_own(machine);
+    watch(1000, false);
+    const auto& hosts = world.sentinel_map(machine).client_hosts;
+    expect(hosts.size() == 1 && hosts.contains("127.0.0.7"), "a node does not know the Sentinel clients");
+    expect(std::exchange(world.sentinel_map(machine).must_dismiss, false),
+           "a node that is cut off keeps its clients");
+    watch(1500, false);
+    expect_no_dismissal();
   }
 
   void settle() {
@@ -61,9 +73,15 @@ class SlotStage : public Stage {
     watch(500, false);
     expect_leaders_own(world.machines());
     expect(unanswered_ == 0, "planned work fails or delays a request");
+    expect_no_dismissal();
   }
 
  private:
+  void expect_no_dismissal() const {
+    for (uint32_t machine = 0; machine < world.machines(); ++machine)
+      expect(!world.sentinel_map(machine).must_dismiss, "a node dismisses its clients without a new outage");
+  }
+
   uint32_t owner_at(uint32_t machine, size_t partition) const {
     const topology::SlotMap& map = world.slot_map(machine);
     return world.machine(map.members[map.routes[partition].owner].number);

@@ -163,9 +163,7 @@ class World {
   // These four require `has_cluster_ports`, and a running process.
   void withdraw(uint32_t machine);
   void announce_stop(uint32_t machine);
-  const topology::SentinelMap& sentinel_map(uint32_t machine) const {
-    return *machines_[machine].sentinel_map;
-  }
+  topology::SentinelMap& sentinel_map(uint32_t machine) const { return *machines_[machine].sentinel_map; }
   const topology::SlotMap& slot_map(uint32_t machine) const { return *machines_[machine].slot_map; }
   audit::Trail& trail(uint32_t machine);  // The process must run. It keeps its trail only in memory.
   bool running(uint32_t machine) const { return machines_[machine].process != nullptr; }

@@ -475,10 +475,10 @@ struct Leads {
   Bytes resp_host = {};
   uint32_t resp_port = 0;
   bool takes_clients = false;
-  bool has_sentinel_clients = false;  // A client has asked some node of the region for a primary.
+  std::vector<Bytes> askers = {};  // These machines have lately asked the sender for a primary.
   void fields(auto& io) {
     io(number, host, port, withdraws, knows_withdrawal, epochs);
-    io.behind(resp_port != 0, resp_host, resp_port, takes_clients, has_sentinel_clients);
+    io.behind(resp_port != 0, resp_host, resp_port, takes_clients, askers);
   }
 };
 // Asks the other nodes of the region for script sources (script_lookups.h).

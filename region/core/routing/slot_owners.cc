@@ -16,6 +16,9 @@ constexpr Duration kLeadsEvery = Duration::seconds(1);
 // Busy clients stop using a node within this time after it has lost its last slot.
 constexpr Duration kPartingFor = Duration::millis(700);
 constexpr Duration kFoundingFor = Duration::seconds(30);
+constexpr Duration kAskersReportedFor = Duration::seconds(5);
+// After a stall, a node misses its peers for less than this time.
+constexpr Duration kDismissalAfter = Duration::seconds(1);
 
 // Chooses the likely next coordinator, or else any candidate. The candidates map to their index in the map.
 uint16_t owner_without_claim(std::span<const NodeNumber> replicas,
@@ -31,12 +34,13 @@ void SlotOwners::on(NodeNumber from, uint32_t process, const Leads& leads) {
   if (!peer.local || peer.speaks != process || !topology::is_host(leads.host) || leads.port > UINT16_MAX)
     return;
   if (leads.resp_port != 0 && (!topology::is_host(leads.resp_host) || leads.resp_port > UINT16_MAX)) return;
+  if (leads.askers.size() > topology::SentinelMap::kAskersMax) return;
   Heard& heard = heard_[from];
   if (heard.process == process && leads.number <= heard.leads.number) return;
   has_new_claims_ |= heard.process != process || heard.leads.epochs != leads.epochs ||
                      heard.leads.takes_clients != leads.takes_clients;
   heard = {process, leads};
-  if (leads.has_sentinel_clients && node_.host.sentinel_map) node_.host.sentinel_map->has_clients = true;
+  if (node_.host.sentinel_map && !canary("sentinel_clients_unreported")) note_askers(leads);
   if (std::exchange(peer.withdraws, leads.withdraws) != leads.withdraws) told_.erase(from);
   if (has_new_claims_ || leads.withdraws || own_.withdraws) tick();
 }
@@ -127,9 +131,34 @@ void SlotOwners::look_at_peers(View& view) const {
 void SlotOwners::offer_to_sentinels(View& view) {
   const bool takes_clients =
       !view.is_down && !own_.withdraws && (!node_.host.stopping || canary("sentinels_name_stopping_node"));
+  topology::SentinelMap& map = *node_.host.sentinel_map;
+  if (view.is_down && own_.takes_clients) dismiss_at_ = node_.now.monotonic + kDismissalAfter;
+  if (view.is_down && node_.now.monotonic >= dismiss_at_) map.must_dismiss = true;
+  if (!view.is_down || map.must_dismiss) dismiss_at_ = Instant::never();
   if (std::exchange(own_.takes_clients, takes_clients) != takes_clients) told_.clear();
-  if (node_.host.sentinel_map->has_clients && !std::exchange(own_.has_sentinel_clients, true)) told_.clear();
   if (takes_clients) view.serving.push_back(node_.self);
+  if (!map.askers.empty()) report_askers(map);
+}
+
+// A machine is named in several messages, because a message can be lost.
+void SlotOwners::report_askers(topology::SentinelMap& map) {
+  for (auto& [host, asked_at] : map.askers) asked_at = std::min(asked_at, node_.now.monotonic);
+  std::erase_if(map.askers,
+                [this](const auto& one) { return node_.now.monotonic - one.second > kAskersReportedFor; });
+  std::vector<Bytes> hosts;
+  hosts.reserve(map.askers.size());
+  for (const auto& [host, asked_at] : map.askers) hosts.push_back(host);
+  if (hosts == own_.askers) return;
+  own_.askers = std::move(hosts);
+  note_askers(own_);
+  told_.clear();
+}
+
+void SlotOwners::note_askers(const Leads& leads) {
+  auto& hosts = node_.host.sentinel_map->client_hosts;
+  for (const Bytes& host : leads.askers) hosts[host] = node_.now.monotonic;
+  while (hosts.size() > topology::SentinelMap::kClientHostsMax)
+    hosts.erase(std::ranges::min_element(hosts, {}, [](const auto& one) { return one.second; }));
 }
 
 std::vector<SlotOwners::Claim> SlotOwners::choose_owners(const Candidates& candidates) const {
@@ -158,7 +187,6 @@ void SlotOwners::assign(topology::SentinelMap& map) const {
     if (member.takes_clients) candidates[member.number] = static_cast<uint16_t>(i);
   }
   map.has_changed = true;
-  map.is_down = view_.is_down;
   map.primaries.fill(std::nullopt);
   if (view_.is_down || candidates.empty()) return;
   const std::vector<Claim> claims = choose_owners(candidates);

@@ -59,6 +59,8 @@ class SlotOwners {
   void update_own_leads(View& view);
   void look_at_peers(View& view) const;
   void offer_to_sentinels(View& view);
+  void report_askers(topology::SentinelMap& map);
+  void note_askers(const Leads& leads);
   void assign(topology::SlotMap& map) const;
   void assign(topology::SentinelMap& map) const;
   void list_absent(topology::SlotMap& map) const;
@@ -75,6 +77,7 @@ class SlotOwners {
   std::map<NodeNumber, Told> told_;     // These peers were sent the present `own_`.
   std::map<NodeNumber, Owner> owners_;  // These nodes have slots, or are parting.
   View view_;
+  Instant dismiss_at_ = Instant::never();
   bool has_new_claims_ = false;
 };
 

@@ -22,11 +22,6 @@ constexpr int kReadsATurn = 4;  // the most reads of one connection in one itera
 constexpr int kEventsATurn = 512, kAcceptedATurn = 64;
 constexpr Duration kTick = Duration::seconds(1);
 
-// A client that has chosen its quorums may still be served by a node that is cut off.
-bool may_have_asked_sentinel(const resp::Session& session) {
-  return !session.endpoint.is_cluster_port && session.r == 0 && session.w == 0;
-}
-
 }  // namespace
 
 Result<std::unique_ptr<RespServer>> RespServer::open(const ListenAddresses& addresses, resp::Node&& node,
@@ -343,11 +338,10 @@ void RespServer::tick(Instant now) {
   next_tick_ = now + kTick;
   counted_.commands_a_second = counted_.commands - std::exchange(commands_before_, counted_.commands);
   if (!accepting_) watch_listener();
-  // Most libraries ask the Sentinels again only after their connection has closed.
   const bool dismisses = node_.sentinel != nullptr && node_.sentinel->take_dismissal();
   for (const auto& peer : peers_) {
     if (peer == nullptr) continue;
-    if (dismisses && peer->is_open() && may_have_asked_sentinel(peer->connection.session()))
+    if (dismisses && peer->is_open() && node_.sentinel->is_dismissed(peer->connection.session()))
       peer->connection.stop();
     peer->connection.tick(now, peer->asked);
     took(*peer);

@@ -42,7 +42,7 @@ void write_service(Call& call, BytesView name, uint8_t database) {
 }
 
 void list_services(Call& call) {
-  call.node.sentinel->note_client();
+  call.node.sentinel->note_client(call.session);
   const Sentinel::Services& services = call.node.sentinel->services();
   call.reply.array(static_cast<size_t>(
       std::ranges::count_if(services, [](const auto& one) { return one.second.is_listed; })));
@@ -83,6 +83,7 @@ template <void (*kWrite)(Call&, BytesView name, uint8_t database)>
 void about_service(Call& call) {
   const Result<uint8_t> database = call.node.sentinel->register_service(call.words[2]);
   if (!database) return call.reply.error("ERR No such master with that name: " + database.error().message);
+  call.node.sentinel->note_client(call.session);
   kWrite(call, call.words[2], *database);
 }
 
@@ -123,7 +124,6 @@ Sentinel::Sentinel(std::shared_ptr<topology::SentinelMap> map, const std::map<st
 
 Result<uint8_t> Sentinel::register_service(BytesView name) {
   was_asked_ = true;
-  note_client();
   if (const auto known = services_.find(name); known != services_.end()) return known->second.database;
   if (!is_service_name(name))
     return {Errc::invalid,
@@ -140,11 +140,16 @@ const topology::SlotMap::Member* Sentinel::primary_of(uint8_t database) const {
   return index ? &map_->members[*index] : nullptr;
 }
 
-// A node that has never named a primary is starting. After a stall, a node misses its peers only briefly.
-bool Sentinel::take_dismissal() {
-  constexpr uint64_t kDismissalSeconds = 2;
-  seconds_down_ = map_->is_down && map_->has_clients && !announced_.front().empty() ? seconds_down_ + 1 : 0;
-  return seconds_down_ == kDismissalSeconds;
+void Sentinel::note_client(const Session& session) {
+  if (session.id != 0 && map_->askers.size() < topology::SentinelMap::kAskersMax)
+    map_->askers[ShownMaps::host_of(session.endpoint.peer)] = Instant::never();
+}
+
+// A client that has chosen its quorums, or that accepts stale reads, may still be served.
+bool Sentinel::is_dismissed(const Session& session) const {
+  return session.id != 0 && !session.endpoint.is_cluster_port && session.r == 0 && session.w == 0 &&
+         session.on_behind != region::OnBehind::stale &&
+         map_->client_hosts.contains(ShownMaps::host_of(session.endpoint.peer));
 }
 
 // A program that subscribes to the pattern * gets no such messages unless its node has Sentinel clients.

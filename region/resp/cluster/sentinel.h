@@ -8,12 +8,15 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "region/services/pubsub/subscriptions.h"
 #include "topology/slot_map.h"
 
 namespace atolldb::resp {
+
+struct Session;
 
 class Sentinel {
  public:
@@ -40,16 +43,16 @@ class Sentinel {
 
   // Returns a +switch-master message for each service whose primary has changed since the previous call.
   std::vector<pubsub::Message> take_switches(const pubsub::Subscriptions& subscriptions);
-  void note_client() { map_->has_clients = true; }
-  // Call this every second. Returns true once in each outage of this node, if the region has Sentinel
-  // clients.
-  bool take_dismissal();
+  void note_client(const Session& session);
+  // Returns true once in each outage of this node.
+  bool take_dismissal() { return std::exchange(map_->must_dismiss, false); }
+  // Returns whether the connection is then closed, so that its client asks the Sentinels again.
+  bool is_dismissed(const Session& session) const;
 
  private:
   std::shared_ptr<topology::SentinelMap> map_;
   Services services_;
   std::array<std::string, kDatabases> announced_;  // Each primary has the form "HOST PORT".
-  uint64_t seconds_down_ = 0;
   bool was_asked_ = false;
 };
 

@@ -15,6 +15,7 @@ namespace atolldb::resp {
 
 class ShownMaps {
  public:
+  static std::string host_of(const std::string& client) { return client.substr(0, client.rfind(':')); }
   // In all functions, `client` has the form address:port, and `owners` is sorted.
   void note(const std::string& client, const std::vector<NodeNumber>& owners) {
     hosts_[host_of(client)] = {owners, ++count_, false};
@@ -38,7 +39,6 @@ class ShownMaps {
     uint64_t number = 0;             // This was `count_` when the machine last read a map.
     bool is_warned = false;
   };
-  static std::string host_of(const std::string& client) { return client.substr(0, client.rfind(':')); }
 
   std::map<std::string, Shown> hosts_;
   uint64_t count_ = 0;
