@@ -113,6 +113,22 @@ TEST_CASE("caching: a large reply waits behind an own write, it counts as unread
   CHECK((f.output() == "+OK\r\n$100000\r\n" + value + "\r\n" + kInvalidatesK));
 }
 
+TEST_CASE("caching: the large reply of an own write waits, it counts as unread output", "[resp]") {
+  CachingFixture f;
+  f.cache_k();
+  f.send({"GETSET", "k", "w"});
+  Response old;
+  old.found = true;
+  old.value = Bytes(100'000, 'v');
+  old.token = region::encode_versioned(region::kTrackingVersion, region::WriteMark{{}, {1, 1}, 7});
+  f.answer(f.next(), std::move(old));
+  CHECK(f.output().empty());
+  CHECK(f.get().output_bytes() >= 100'000);
+  f.poll({{"k", 7}});
+  CHECK(f.output().ends_with(kInvalidatesK));
+  CHECK(f.get().output_bytes() == 0);
+}
+
 TEST_CASE("caching: NOLOOP, only an own write after the last read is omitted", "[resp]") {
   const bool is_own = GENERATE(false, true);
   const bool reads_again = GENERATE(false, true);

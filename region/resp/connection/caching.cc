@@ -92,14 +92,16 @@ bool Caching::try_defer(uint32_t slot, uint32_t number, Response& response, Pipe
     return false;  // The pipeline keeps the order of the replies, and only the pipeline bounds their memory.
   }
   if (cache.awaited == 0 && deferred_.empty()) return false;
+  pipeline.replies().early_bytes += region::bytes_of_values(response);
   deferred_.push_back({slot, number, std::move(response)});
   return true;
 }
 
-std::vector<Caching::Answer> Caching::resume(const Pipeline& pipeline, std::vector<Asked>& asked) {
+std::vector<Caching::Answer> Caching::resume(Pipeline& pipeline, std::vector<Asked>& asked) {
   if (pipeline.session().tracking->cache.awaited > 0) return {};
   holds_requests_ = false;
   for (Asked& one : std::exchange(held_, {})) asked.push_back(std::move(one));
+  for (const Answer& one : deferred_) pipeline.replies().early_bytes -= region::bytes_of_values(one.response);
   return std::exchange(deferred_, {});
 }
 

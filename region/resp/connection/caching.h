@@ -40,7 +40,7 @@ class Caching {
   // Returns true if it has taken the response, which has to wait for a poll.
   bool try_defer(uint32_t slot, uint32_t number, Response& response, Pipeline& pipeline);
   // Once the awaited polls have ended, appends the held requests, and returns the deferred responses.
-  std::vector<Answer> resume(const Pipeline& pipeline, std::vector<Asked>& asked);
+  std::vector<Answer> resume(Pipeline& pipeline, std::vector<Asked>& asked);
   // Writes or redirects the invalidations that may leave now.
   void deliver(Pipeline& pipeline);
   // Returns whether a half-written reply has delayed an invalidation for so long that the client must be
