@@ -56,6 +56,10 @@ def bytes_read_for_requests(pid: int) -> int:
     return sum(int((thread / "io").read_text().split("read_bytes:")[1].split()[0]) for thread in threads)
 
 
+def faults_of_loop(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/task/{pid}/stat").read_text().rsplit(")")[-1].split()[9])
+
+
 def begin_prefetching(client: Client, pids: Sequence[int]) -> None:
     """Uses cold keys until a node prefetches. The first keys remain unused."""
     for key in range(2 * READS, KEYS // 2):
@@ -96,6 +100,11 @@ class OneNode(ClusterTest):
             reads = (("HLEN", key) for key in range(READS, 2 * READS))  # These travel as one request.
             self.assertEqual(pipeline(clients[0], reads), [1] * READS)
             self.assertGreater(cluster.status("eu-1")["prefetches"] - fetched, READS // 2)
+
+            insist(clients[0], "CLIENT", "TRACKING", "ON")
+            faults = faults_of_loop(pid)
+            self.assertEqual(clients[0].call("EXISTS", *range(KEYS - READS, KEYS)), READS)
+            self.assertLess(faults_of_loop(pid) - faults, READS // 4)
 
 
 class Followers(ClusterTest):

@@ -5,7 +5,9 @@
 #include "crdt/base/ensure.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/request/request_tracking.h"
 #include "region/request/request_transaction.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::region {
 
@@ -24,6 +26,15 @@ bool prefetch_declared_keys(const NodeState& node, const Job& job) {
   for (size_t i = 0; i < keys.size() && i < kFetchedKeysMax; ++i)
     if (node.topology.placement.are_in_one_group(keys[i].key, request.key))
       waits |= prefetch_rows(node, node.topology.placement.place_in(job.partition, keys[i].key));
+  return waits;
+}
+
+// A poll reads the expiry times of the keys that it registers (rule 86).
+[[gnu::noinline]] bool prefetch_polled_keys(const NodeState& node, const Job& job) {
+  const auto poll = decode_versioned<TrackingPoll>(kTrackingVersion, job.request.value, "a poll");
+  if (!poll || poll->keys.size() > kPolledKeysMax) return false;
+  bool waits = false;
+  for (const Key& key : poll->keys) waits |= prefetch_rows(node, node.topology.placement.place(key));
   return waits;
 }
 
@@ -72,7 +83,7 @@ uint64_t line_of(const Job& job) {
 // Further keys are hashed only once the request has had to wait, so they cost nothing while data is in
 // memory.
 bool prefetch_rows(const NodeState& node, const Job& job) {
-  if (job.key_hash == 0) return false;
+  if (job.key_hash == 0) return job.request.op == Op::track && prefetch_polled_keys(node, job);
   const bool waits = prefetch_rows(node, KeyPlace{job.partition, job.key_hash}, detail_for(job.request));
   if (!waits && job.parked_for != Placed::on_disk) return false;
   return prefetch_declared_keys(node, job) || waits;
