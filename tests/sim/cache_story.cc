@@ -1,5 +1,6 @@
 #include "tests/sim/cache_story.h"
 
+#include <algorithm>
 #include <sstream>
 
 #include "region/resp/connection/connection.h"
@@ -40,6 +41,9 @@ class CacheStory {
     world_.at(kPlanBegins, [this] { step(); });
     for (Instant at = kPlanBegins; at < plan.ends; at = at + up_to(Duration::seconds(3)))
       world_.at(at, [this] { write_twice(); });
+    // The first client uses the first region, so it meets remote writes during the first faults.
+    for (size_t i = 0; i < std::min<size_t>(3, plan.faults.size()) && plan.world.regions > 1; ++i)
+      world_.at(plan.faults[i].at, [this] { write_twice(world_.machine(1, 0)); });
   }
 
   Verdict finish() {
@@ -63,9 +67,9 @@ class CacheStory {
   }
 
   // The second write meets the reads that the first one has caused.
-  void write_twice() {
+  void write_twice(std::optional<uint32_t> chosen = {}) {
     const Bytes key = cached_key(dice_.below(kCachedKeys));
-    const uint32_t machine = any_machine();
+    const uint32_t machine = chosen.value_or(any_machine());
     for (const Duration delay : {Duration{}, up_to(Duration::millis(20))}) {
       Bytes command = "SET " + key + " v" + std::to_string(++values_);
       if (dice_.chance(1, 3)) command += " PX " + std::to_string(1 + dice_.below(3'000));
@@ -78,7 +82,8 @@ class CacheStory {
   void step() {
     if (has_ended_) return;
     for (Client& client : clients_) {
-      if (!is_connected(client) || client->connection->finished()) client = connect(client);
+      if (!is_connected(client) || client->connection->finished())
+        client = connect(client, &client == clients_.data());
       if (!client) continue;
       for (auto& [key, entry] : client->cache) judge(client, key, entry);
       if (world_.paused(client->machine)) continue;
@@ -110,9 +115,10 @@ class CacheStory {
 
   // -- The client
 
-  Client connect(const Client& previous) {
+  Client connect(const Client& previous, bool is_first) {
     if (previous) previous->connection.reset();
-    const uint32_t machine = any_machine();
+    const uint32_t machine =
+        is_first ? world_.machine(0, any_machine() % world_.options().nodes) : any_machine();
     if (!world_.serves(machine)) return nullptr;
     auto client = std::make_shared<CachingClient>();
     client->machine = machine;
@@ -216,6 +222,31 @@ class CacheStory {
 };
 
 }  // namespace
+
+void plan_cache_story(Plan& plan) {
+  plan.has_caches = true;
+  Prng dice(plan.seed ^ 0x6661756c74);
+  const uint32_t members = plan.world.nodes - plan.world.spares;
+  const auto span_ns = static_cast<uint64_t>((plan.ends - kPlanBegins).ns);
+  auto machine = static_cast<uint32_t>(dice.below(members));
+  std::array kinds{FaultKind::kill, FaultKind::pause, FaultKind::change_ring};
+  if (dice.chance(1, 2)) std::swap(kinds[0], kinds[1]);
+  Instant at = kPlanBegins + Duration::seconds(1);
+  for (const FaultKind kind : kinds) {
+    PlannedFault fault;
+    fault.id = static_cast<uint32_t>(plan.faults.size());
+    fault.at = at = at + Duration{static_cast<int64_t>(dice.below(span_ns / 4))};
+    fault.lasts =
+        Duration::millis(static_cast<int64_t>(100 + dice.below(kind == FaultKind::kill ? 4'000 : 9'000)));
+    fault.kind = kind;
+    fault.a = kind == FaultKind::change_ring ? 0 : machine++ % members;
+    // These amounts make Faults::change_ring() add a node or replace one.
+    do fault.amount = dice.next();
+    while (Prng(fault.amount).below(4) >= 2);
+    plan.faults.push_back(fault);
+  }
+  std::ranges::stable_sort(plan.faults, {}, &PlannedFault::at);
+}
 
 std::function<Verdict()> begin_cache_story(World& world, const Plan& plan) {
   return [story = std::make_shared<CacheStory>(world, plan)] { return story->finish(); };

@@ -12,6 +12,9 @@
 
 namespace atolldb::sim {
 
+// Adds the story to a plan, with a kill, a pause and a new node in the first region. Requires: a spare node.
+void plan_cache_story(Plan& plan);
+
 // Starts the clients, which the returned function owns. That function ends them after the faults have ended.
 std::function<Verdict()> begin_cache_story(World& world, const Plan& plan);
 

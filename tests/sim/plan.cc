@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "tests/sim/cache_story.h"
 #include "tests/sim/clock_jumps.h"
 #include "tests/sim/dated_load.h"
 #include "tests/sim/digits.h"
@@ -535,6 +536,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   plan.world.waits_for_clocks = scenario.faults.empty() && seed % 7 != 0;
   plan.has_extents = scenario.extents;
   if (scenario.streams) plan_stream_story(plan);
+  if (scenario.caches) plan_cache_story(plan);
   if (scenario.feed) plan_feed_story(plan);
   return plan;
 }

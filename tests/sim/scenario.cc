@@ -136,8 +136,9 @@ void read_cluster(const Section& section, Scenario& out) {
 void read_run(const Section& section, Scenario& out) {
   section.allow({"seconds", "operations_per_second", "clients_per_region", "moving_percent",
                  "local_reads_percent", "sessions_percent", "weak_percent", "backup", "streams", "extents",
-                 "feed", "old_clients_percent"});
+                 "feed", "caches", "old_clients_percent"});
   out.backup = section.flag("backup").value_or(out.backup);
+  out.caches = section.flag("caches").value_or(out.caches);
   out.feed = section.flag("feed").value_or(out.feed);
   out.extents = section.flag("extents").value_or(out.extents);
   out.streams = section.flag("streams").value_or(out.streams);
