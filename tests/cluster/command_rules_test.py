@@ -136,6 +136,18 @@ class CommandRules(SharedClusterTest):
             self.assert_denied(done.stdout + done.stderr, "del")
         self.assertEqual(self.cluster.atoll("get", "h", "--key", key), "v")
 
+    def test_invalidations_name_no_key_of_a_forbidden_database(self):
+        app = self.user("+@all -select")
+        app.call("HELLO", 3)
+        app.call("CLIENT", "TRACKING", "ON", "BCAST")
+        for line in ("SELECT 1", "SET hidden 1", "SELECT 0", "SET first 1"):
+            self.admin.call(*line.split())
+        while (keys := app.read()[1]) is not None:
+            self.assertNotIn(b"hidden", keys)
+            if b"last" in keys:
+                break
+            self.admin.call("SET", "last", 1)
+
     def test_no_rule_locks_root_out(self):
         for rules in ("-@all", "+@all"):
             as_root(self.cluster, "access", "add", "default", "--cluster", "--commands", rules)

@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/request/versioned.h"
+#include "region/resp/dispatch/rights.h"
 
 namespace atolldb::resp {
 
@@ -188,7 +189,9 @@ void Caching::pass_on(const tracking::Invalidation& invalidation, const Session&
         own != writes->end() && (invalidation.read == 0 || invalidation.read < own->second))
       return;
   std::optional<Bytes> key = invalidation.key;
-  if (key && !node_.access->may(session.who, region::Need::read, *key)) {
+  const bool is_elsewhere = invalidation.database != 0 && invalidation.database != session.database;
+  if (key && (!node_.access->may(session.who, region::Need::read, *key) ||
+              (is_elsewhere && !may_select(*node_.access, session.who)))) {
     if (!has_new_rights_ && !state.cache.prefixes.empty()) return;
     has_new_rights_ = has_new_rights_ && session.tracking->last_read() >= first_open_;
     key.reset();

@@ -38,6 +38,12 @@ std::optional<Failure> why_denied(const region::User& user, Action action) {
                  "User " + user.name + " has no permissions to run the '" + action.name() + "' command");
 }
 
+bool may_select(const region::Access& access, region::Who who) {
+  static const Command* const selection = find_command("select");
+  const region::User* user = access.user_of(who);
+  return user == nullptr || rules_allow(user->commands, {selection});
+}
+
 std::optional<Failure> why_forbidden(const Node& node, region::Who who, const Command& command,
                                      const std::vector<BytesView>& words) {
   const region::Access& access = *node.access;

@@ -20,6 +20,8 @@ std::optional<Failure> why_forbidden(const Node& node, region::Who who, const Co
 
 // Returns the error if the user's rules on commands deny the action.
 std::optional<Failure> why_denied(const region::User& user, Action action);
+// Returns whether the user's rules allow other databases than 0.
+bool may_select(const region::Access& access, region::Who who);
 
 // Counts the connection among those of the user `who`. If that user has no connection left, the session is
 // closed, and the error for the client is returned.

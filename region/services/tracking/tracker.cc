@@ -157,7 +157,7 @@ void Tracker::note_change(PartitionId partition, const region::ChangedKey& chang
   if (entry != table_.end() && entry->second.is_registered) invalidate(entry, changed.writer);
   for (const auto& [handle, cache] : with_prefixes_)
     if (!cache->is_starting && cache->has_prefix_of(changed.key.bytes()))
-      push(*cache, &Cache::pending, {changed.key.bytes(), 0, changed.writer});
+      push(*cache, &Cache::pending, {changed.key.bytes(), 0, changed.writer, changed.key.database()});
 }
 
 void Tracker::invalidate_partition(PartitionId partition, bool with_unregistered) {

@@ -25,6 +25,7 @@ struct Invalidation {
   std::optional<Bytes> key;  // Without a key, the client has to drop its whole cache.
   uint64_t read = 0;         // This is the number of the connection's last command that has read the key.
   uint64_t writer = 0;       // See region::ChangedKey.
+  uint8_t database = 0;      // This is set only for a cache with prefixes.
 };
 
 // A full queue is replaced by one invalidation without a key.
