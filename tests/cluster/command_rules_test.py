@@ -136,6 +136,24 @@ class CommandRules(SharedClusterTest):
             self.assert_denied(done.stdout + done.stderr, "del")
         self.assertEqual(self.cluster.atoll("get", "h", "--key", key), "v")
 
+    def test_monitor_needs_its_rule_and_all_databases(self):
+        for rules in ("+@read", "+@read +@write +@pubsub", "+@read -keys", "+@all -select", "+@all -monitor"):
+            app = self.user(rules)
+            self.set_rules(">other")
+            self.assert_denied(app.call("MONITOR"), "monitor")
+            self.assertNotEqual(self.admin.call("ACL", "DRYRUN", "app", "MONITOR"), "OK")
+        for rules, revocation in (("+@read +monitor", "-@all +@read"), ("+@all", "-monitor"), ("+@all", "-select")):
+            app = self.user(rules)
+            self.set_rules("+@write")
+            self.assertEqual(app.call("MONITOR"), "OK")
+            self.set_rules(revocation)
+            self.assertTrue(app.at_end())
+
+    def test_denials_cover_commands_that_need_no_right(self):
+        for rule, line in (("-@pubsub", "PUBSUB NUMPAT"), ("-@pubsub", "SUBSCRIBE +switch-master"),
+                           ("-info", "INFO replication")):
+            self.assertIn("User app has no permissions", str(self.user("+@all " + rule).call(*line.split())))
+
     def test_invalidations_name_no_key_of_a_forbidden_database(self):
         app = self.user("+@all -select")
         app.call("HELLO", 3)

@@ -251,7 +251,8 @@ class From05(Upgrade, FollowerTest):
         for name in self.cluster.names():
             with Client(self.cluster.port(name)) as client:
                 self.assertNotEqual(client.call("ACL", "SETUSER", "shop", "-flushall"), "OK")
-                self.assertEqual(client.call("ACL", "SETUSER", "reader-" + name, "~*", "+@read"), "OK")
+                for rules in ("~* +@read", "reset +ping", "+subscribe", "+@all -@admin -config -publish"):
+                    self.assertEqual(client.call("ACL", "SETUSER", "reader-" + name, *rules.split()), "OK")
         self.set_user("us-1", "<second >added")
 
     def check(self, programs):

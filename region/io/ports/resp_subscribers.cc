@@ -7,6 +7,7 @@
 
 #include "region/io/log/log_line.h"
 #include "region/io/ports/resp_server.h"
+#include "region/resp/commands/acl_rules.h"
 #include "region/resp/dispatch/channels.h"
 
 namespace atolldb::region {
@@ -76,7 +77,7 @@ void RespServer::feed_monitors() {
     Peer& peer = *peers_.find(Name::unpack(at->first));
     if (peer.connection.closing() || peer.has_ended) {
       node_.monitors.erase(at);
-    } else if (!node_.access->may(peer.connection.session().who, Need::all_read)) {
+    } else if (!resp::may_monitor(*node_.access, peer.connection.session().who)) {
       disconnect_subscriber(peer, "its user has lost the permission for MONITOR");
     } else if (!at->second.lines.empty()) {
       if (peer.unwritten == 0) peer.wrote = now_;

@@ -5,11 +5,13 @@
 #include <iterator>
 #include <optional>
 #include <set>
+#include <utility>
 
 #include "crdt/base/printable.h"
 #include "region/request/versioned.h"
 #include "region/resp/dispatch/command_rules.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
 
 namespace atolldb::resp {
@@ -78,6 +80,8 @@ std::string take_secret(AclRules& rules, std::string_view rule, const PasswordHa
 
 constexpr uint8_t kAclRulesVersion = 1;
 constexpr size_t kAclRulesMax = 4096;
+constexpr const char* kGrantsMonitor = "+monitor";
+constexpr const char* kDeniesMonitor = "-monitor";
 
 // Returns the commands that need the right kPublishes or kSubscribes, beginning with the plain one.
 std::vector<std::string> commands_needing(Command::Flag right) {
@@ -119,12 +123,37 @@ void deny_missing_rights(AclRules& rules) {
       rules.commands += " -" + name;
 }
 
-// Such rules need not be stored, so nodes and programs of version 0.5 can read their user.
-bool denies_only_missing_rights(const AclRules& rules) {
+// Version 0.5 accepts these denials. It turns those of pub/sub into rights, and ignores the others.
+bool is_deniable_at_older_nodes(BytesView name) {
+  const Command* command = find_command(name.substr(0, name.find('|')));
+  if (command == nullptr) return is_among(name, {"@admin", "@pubsub"}) || !name.starts_with('@');
+  if (command->has(kPublishes | kSubscribes)) return !command->has(kUnsubscribes);
+  return command->has(kAdmin | kClusterPort) && !command->subcommands.empty();
+}
+
+// Rules that pass this test need not be stored, so nodes and programs of version 0.5 can read their user.
+bool denies_only_missing_rights(const AclRules& rules, bool is_upgraded) {
   const std::vector<std::string> missing = names_without_right(rules);
   return std::ranges::all_of(rules_in(rules.commands), [&](BytesView rule) {
-    return rule.starts_with('+') || std::ranges::count(missing, rule.substr(1)) > 0;
+    return rule.starts_with('+') || rule == kDeniesMonitor ||
+           std::ranges::count(missing, rule.substr(1)) > 0 ||
+           (!is_upgraded && is_deniable_at_older_nodes(rule.substr(1)));
   });
+}
+
+// The lack of a right enforces only these three denials completely. For example, PUBSUB needs no right.
+bool has_further_denial(BytesView list) {
+  return std::ranges::any_of(rules_in(list), [](BytesView rule) {
+    return rule.starts_with('-') && !is_among(rule, {kNoCommand, "-@read", "-@write"});
+  });
+}
+
+// In version 0.5, a rule on one command of publishers or subscribers covers all of their commands.
+void extend_to_family(AclRules& rules, BytesView rule) {
+  if (rule.find_first_of("+-") != 0) return;
+  for (const Command::Flag right : {kPublishes, kSubscribes})
+    if (const auto names = commands_needing(right); std::ranges::count(names, rule.substr(1)) > 0)
+      for (const std::string& name : names) add_command_rule(rules.commands, rule.front() + name);
 }
 
 // Describes a user who has no rules on commands.
@@ -169,6 +198,12 @@ void join_repeated(std::vector<AclPattern>& patterns) {
   }
 }
 
+std::string monitor_rule_of(const User& user) {
+  if (user.redis_rules.empty() || !user.commands.empty()) return "";
+  const auto kept = region::decode_versioned<AclRules>(kAclRulesVersion, user.redis_rules, "ACL rules");
+  return kept ? kept->monitor_rule : "";
+}
+
 // The remembered rules count only while they give exactly the user's rights, so they undo no revocation.
 AclRules permissions_of(const User& user) {
   auto kept = region::decode_versioned<AclRules>(kAclRulesVersion, user.redis_rules, "ACL rules");
@@ -197,6 +232,9 @@ AclRules acl_rules_of(const User& user) {
   rules.name = user.name;
   rules.commands = user.commands.empty() ? rules_for_rights(rules) : as_one_list(user.commands);
   if (!user.commands.empty()) deny_missing_rights(rules);
+  rules.monitor_rule = monitor_rule_of(user);
+  if (rules.monitor_rule == (rules.commands == kEveryCommand ? kDeniesMonitor : kGrantsMonitor))
+    rules.commands += " " + rules.monitor_rule;
   rules.on = !user.disabled;
   rules.secrets = user.secrets;
   rules.no_password = std::erase(rules.secrets, kNoSecret) > 0;
@@ -264,7 +302,31 @@ bool grants_unknown_subcommand(BytesView rule) {
   return command != nullptr && !command->subcommands.empty() && actions_named(rule.substr(1)).empty();
 }
 
+// Completes changed rules on commands, and returns the value for User::commands.
+std::string settle_commands(AclRules& rules, bool keeps_keyless, bool is_upgraded) {
+  const std::string given = rules.commands;
+  if (keeps_keyless || !is_upgraded) allow_keyless_commands(rules);
+  const bool was_denied = std::exchange(rules.monitor_rule, {}) == kDeniesMonitor;
+  if ((is_upgraded && has_further_denial(given)) || !denies_only_missing_rights(rules, is_upgraded))
+    return rules.commands;
+  // An older node forgets User::redis_rules that have this member, so only an express denial sets it early.
+  if (rules_allow_all(given, "monitor")) {
+    if (is_upgraded && has_acl_rule(given, kGrantsMonitor)) rules.monitor_rule = kGrantsMonitor;
+  } else if (is_upgraded || was_denied || has_acl_rule(given, kDeniesMonitor) ||
+             has_acl_rule(given, "-@admin")) {
+    rules.monitor_rule = kDeniesMonitor;
+  }
+  return "";
+}
+
 }  // namespace
+
+bool may_monitor(const region::Access& access, region::Who who) {
+  if (!access.may(who, region::Need::all_read) || !may_select(access, who)) return false;
+  const User* user = access.user_of(who);
+  return user == nullptr ||
+         (rules_allow_all(user->commands, "monitor") && monitor_rule_of(*user) != kDeniesMonitor);
+}
 
 std::string take_acl_rule(AclRules& rules, std::string_view word, const PasswordHash& hash) {
   if (word.starts_with('~') || word.starts_with('%')) return take_pattern(rules, word);
@@ -331,6 +393,7 @@ void allow_keyless_commands(AclRules& rules) {
   if (!rules.publish && !rules.subscribe) deny("@pubsub");
   for (const Command::Flag right : {kPublishes, kSubscribes})
     std::ranges::for_each(commands_needing(right), deny);
+  if (rules_allow_all(Bytes(kEveryCommand).append(given), "monitor")) deny("monitor");
   for (const BytesView rule : rules_in(given))
     if (rule.starts_with('-') || !rules_allow_all(list, rule.substr(1))) append_rule(list, rule);
   rules.commands = std::move(list);
@@ -346,7 +409,12 @@ User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks) {
   user.name = rules.name;
   user.secrets = rules.secrets;
   if (rules.no_password) user.secrets = {kNoSecret};
-  if (!denies_only_missing_rights(rules)) user.commands = rules.commands;
+  const bool reads_all =
+      rules.read && std::ranges::count(rules.patterns, KeyPattern{{}, true}, &AclPattern::keys) > 0;
+  if (!denies_only_missing_rights(rules, true) ||
+      (reads_all && has_acl_rule(rules.commands, kDeniesMonitor)) ||
+      (rules.all && has_further_denial(rules.commands)))
+    user.commands = rules.commands;
   bool reads_more = false;
   for (const AclPattern& pattern : rules.patterns) {
     const bool read = pattern.read && rules.read, write = pattern.write && rules.write;
@@ -374,7 +442,8 @@ User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks) {
   return user;
 }
 
-Result<User> with_acl_rules(User user, std::span<const BytesView> words, const PasswordHash& hash) {
+Result<User> with_acl_rules(User user, std::span<const BytesView> words, const PasswordHash& hash,
+                            bool is_upgraded) {
   if (words.size() > kAclRulesMax)
     return {Errc::invalid, "found more than " + std::to_string(kAclRulesMax) + " rules"};
   const AclRules before = acl_rules_of(user);
@@ -384,6 +453,7 @@ Result<User> with_acl_rules(User user, std::span<const BytesView> words, const P
     if (expected.empty()) expected = take_administration(user, lower(words[i]));
     if (!expected.empty())
       return {Errc::invalid, "found " + shown_acl_rule(words[i], i + 1) + ", expected " + expected};
+    if (!is_upgraded) extend_to_family(rules, lower(words[i]));
   }
   // A user without rules on commands gets none from a change of passwords or patterns.
   const bool resets = std::ranges::any_of(words, [](BytesView word) {
@@ -397,7 +467,8 @@ Result<User> with_acl_rules(User user, std::span<const BytesView> words, const P
     // Stored rules that already grant a right stay exact, as in "-@all +get".
     const bool begins_whole_rights =
         grants_whole_rights(rules) && (resets || !(before.read || grants_whole_rights(before)));
-    if (begins_whole_rights || (user.commands.empty() && !resets)) allow_keyless_commands(rules);
+    user.commands =
+        settle_commands(rules, begins_whole_rights || (user.commands.empty() && !resets), is_upgraded);
   }
   join_repeated(rules.patterns);
   join_repeated(rules.channels);
@@ -408,7 +479,6 @@ Result<User> with_acl_rules(User user, std::span<const BytesView> words, const P
   if (rules.no_password) user.secrets.emplace_back(kNoSecret);
   user.write = wanted.write;
   user.read = wanted.read;
-  if (changes_commands) user.commands = wanted.commands;
   if (key_and_channel_rights(user) != key_and_channel_rights(wanted)) user.channels = wanted.channel_rights();
   user.redis_rules.clear();
   if (Bytes kept = region::encode_versioned(kAclRulesVersion, rules);

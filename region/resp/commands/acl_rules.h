@@ -31,8 +31,14 @@ struct AclRules {
   bool read = false, write = false, all = false;
   bool publish = false, subscribe = false;
   std::string other_channels = {};  // the channel patterns that Atoll cannot express
+  // A user who stores no rules on commands may run MONITOR if it may read all keys. Version 0.5 cannot read
+  // stored rules, so this member holds "-monitor" or "+monitor" for such a user, or is empty.
+  std::string monitor_rule = {};
   // These members are kept in User::redis_rules.
-  void fields(auto& io) { io(patterns, channels, read, write, all, publish, subscribe); }
+  void fields(auto& io) {
+    io(patterns, channels, read, write, all, publish, subscribe);
+    io.behind(!monitor_rule.empty(), monitor_rule);
+  }
 };
 
 // Returns the secret that stands for a password.
@@ -46,7 +52,8 @@ void derive_rights(AclRules& rules);
 // such a user could also run the commands without keys, such as PING, SELECT and MULTI, and setup scripts
 // rely on that.
 bool grants_whole_rights(const AclRules& rules);
-// Confines a leading -@all to the commands on keys and channels. Call both functions after derive_rights().
+// Confines a leading -@all to MONITOR and the commands on keys and channels. Call both functions after
+// derive_rights().
 void allow_keyless_commands(AclRules& rules);
 // Names a rule in an error message. A rule that may be a password without its > is named only by its number.
 std::string shown_acl_rule(std::string_view rule, size_t number);
@@ -54,8 +61,11 @@ std::string shown_acl_rule(std::string_view rule, size_t number);
 region::User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks);
 
 // Returns the user after ACL SETUSER. Fails with Errc::invalid if Atoll cannot express the rules.
+// Unless all nodes are upgraded, the rules that version 0.5 has accepted keep their meaning of that version.
 Result<region::User> with_acl_rules(region::User user, std::span<const BytesView> words,
-                                    const PasswordHash& hash);
+                                    const PasswordHash& hash, bool is_upgraded = true);
+// MONITOR needs the right to read every key of every database, and the consent of the user's rules.
+bool may_monitor(const region::Access& access, region::Who who);
 
 // A user as ACL GETUSER shows it.
 struct AclDescription {

@@ -15,14 +15,15 @@ namespace {
 
 // The handlers of these commands require a permission besides the rules, which ACL DRYRUN has to predict.
 constexpr std::pair<BytesView, region::Need> kFurtherNeeds[] = {
-    {"client|kill", region::Need::operate},    {"client|unblock", region::Need::all_write},
-    {"monitor", region::Need::all_read},       {"config|resetstat", region::Need::operate},
-    {"script|flush", region::Need::any_write}, {"slowlog|get", region::Need::status},
-    {"slowlog|len", region::Need::status},     {"slowlog|reset", region::Need::operate}};
+    {"client|kill", region::Need::operate},      {"client|unblock", region::Need::all_write},
+    {"config|resetstat", region::Need::operate}, {"script|flush", region::Need::any_write},
+    {"slowlog|get", region::Need::status},       {"slowlog|len", region::Need::status},
+    {"slowlog|reset", region::Need::operate}};
 
 bool has_further_permission(const region::Access& access, Action action) {
   for (const auto& [name, need] : kFurtherNeeds)
     if (name == action.name()) return access.may({}, need);
+  if (action.name() == "monitor") return may_monitor(access, {});
   if (action.name() == "config|set")
     return access.may({}, region::Need::operate) || access.may({}, region::Need::all_write);
   return action.command != find_command("acl") || !action.is_in("admin") ||
@@ -138,7 +139,7 @@ std::string set_acl_user(const Conversation& c, const Node& node, region::Access
     if (node.has_format_15()) user->commands = kNoCommand;
     user->channels = region::ChannelRights();
   }
-  auto changed = with_acl_rules(*user, words, node.hash_password);
+  auto changed = with_acl_rules(*user, words, node.hash_password, node.has_format_15());
   if (!changed) return "ERR Error in ACL SETUSER: " + changed.error().message;
   *user = *std::move(changed);
   return "";

@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "region/resp/commands/acl_rules.h"
 #include "region/resp/commands/commands_tracking.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -218,9 +219,10 @@ void unblock(Call& call) {
 }
 
 void begin_monitoring(Call& call) {
-  if (!call.node.access->may(call.session.who, region::Need::all_read))
-    return call.reply.error(
-        Failure(ErrorCode::no_permission, "this user has no permissions to run the 'monitor' command"));
+  if (!may_monitor(*call.node.access, call.session.who))
+    return call.reply.error(Failure(ErrorCode::no_permission,
+                                    "this user has no permissions to run the 'monitor' command, which needs "
+                                    "+monitor, +select and the right to read all keys"));
   Monitors& monitors = call.node.monitors;
   if (monitors.size() == Monitor::kCountMax && !monitors.contains(call.session.endpoint.handle))
     return call.reply.error(Failure(

@@ -47,8 +47,14 @@ bool may_select(const region::Access& access, region::Who who) {
 std::optional<Failure> why_forbidden(const Node& node, region::Who who, const Command& command,
                                      const std::vector<BytesView>& words) {
   const region::Access& access = *node.access;
-  if (access.is_open() || is_for_anybody(command, words)) return std::nullopt;
+  if (access.is_open()) return std::nullopt;
   const region::User* user = access.user_of(who);
+  if (is_for_anybody(command, words)) {
+    // A load balancer's INFO needs no authentication, but an authenticated user is held to its rules.
+    const bool is_anonymous = user == nullptr || (who == region::Who{} && user->name == region::kDefaultUser);
+    if (is_anonymous || command.has(Command::kAnybody)) return std::nullopt;
+    return why_denied(*user, action_of(command, words));
+  }
   if (user == nullptr && !access.knows(who)) return Failure(ErrorCode::no_auth, kNotSignedIn);
   if (user != nullptr && !user->commands.empty()) {
     if (auto denial = why_denied(*user, action_of(command, words))) return denial;
