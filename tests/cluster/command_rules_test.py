@@ -87,7 +87,7 @@ class CommandRules(SharedClusterTest):
         self.assertEqual([app.call("PING"), app.call("SET", "old", 1)], ["PONG", "OK"])
         for line in ("select 1", "del old", "keys *", "role", "publish c m"):
             self.assert_denied(app.call(*line.split()), line.split()[0])
-        self.assert_denied(self.user("+get +publish +client|capa").call("SELECT", 1), "select")
+        self.assert_denied(self.user("+get +publish +client|import-source").call("SELECT", 1), "select")
         as_root(self.cluster, "access", "add", "app", "--cluster", "--commands", "-@all +@read")
         self.set_rules("-keys")
         self.assertIn(b"no permissions", self.admin.call("ACL", "DRYRUN", "app", "PING"))

@@ -27,7 +27,7 @@ ARGUMENTS = {"SETNAME": ["me"], "SETINFO": ["LIB-NAME", "me"], "NO-EVICT": ["off
              "GET": ["port"], "ENCODING": ["key"], "GETKEYS": ["GET", "key"], "LOAD": ["return"], "EXISTS": ["0"],
              "UNBLOCK": ["0"], "GETKEYSANDFLAGS": ["GET", "key"], "REPLY": ["ON"], "USAGE": ["key"],
              "CLIENT KILL": ["TYPE", "pubsub"], "CONFIG SET": ["notify-keyspace-events", "Ex"],
-             "TRACKING": ["OFF"], "CACHING": ["YES"],
+             "TRACKING": ["OFF"], "CACHING": ["YES"], "CAPA": ["redirect"],
              "GETUSER": ["default"], "DRYRUN": ["default", "GET", "key"], "SETUSER": ["app"], "DELUSER": ["app"]}
 
 
@@ -117,7 +117,7 @@ class RedisTableTest(ClusterTest):
         for container in ("ACL", "CLIENT", "CONFIG", "OBJECT", "COMMAND", "SCRIPT", "MEMORY", "MODULE"):
             named = set(re.search(r"`([A-Z -]+)`", table()[container][1]).group(1).split())
             known = {line.split("|")[1] for line in listed if line.startswith(container + "|")} - {"HELP"}
-            known -= {"CAPA", "IMPORT-SOURCE", "SHOW"}  # Redis 7.4 lacks these subcommands, too.
+            known -= {"IMPORT-SOURCE", "SHOW"}  # Redis 7.4 lacks these subcommands, too.
             for subcommand in named | known:
                 arguments = ARGUMENTS.get(container + " " + subcommand, ARGUMENTS.get(subcommand, []))
                 answer = self.ask(container, subcommand, *arguments)

@@ -277,6 +277,8 @@ SET h string
 GET h
 OBJECT ENCODING n
 OBJECT ENCODING nothing
+SCAN 0 TYPE strng
+CLIENT CAPA redirect other
 TTL nothing
 TTL n
 PTTL n

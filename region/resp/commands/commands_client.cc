@@ -197,6 +197,9 @@ void set_reply_mode(Call& call) {
   }
 }
 
+// The standalone port never redirects, so no capability changes a reply.
+void accept_capabilities(Call& call) { call.reply.ok(); }
+
 // Nothing is evicted here, and nobody asks when a key was read.
 void on_or_off(Call& call) {
   const bool known = equals(call.words[2], "on") || equals(call.words[2], "off");
@@ -237,6 +240,7 @@ constexpr Subcommand kSubcommands[] = {
     {"getname", 2, "", get_name},
     {"setname", 3, "<name>", set_name},
     {"setinfo", 4, "lib-name|lib-ver <value>", set_info},
+    {"capa", -3, "<capability> ...", accept_capabilities},
     {"info", 2, "", info},
     {"unblock", -3, "<id> [timeout|error]", unblock, kAnywhere | kAdmin},
     {"list", -2, "[TYPE normal|pubsub] | [ID <id> ...]", list_clients, kAnywhere | kAdmin},

@@ -1,14 +1,18 @@
 #include "region/resp/dispatch/scan.h"
 
+#include <algorithm>
 #include <charconv>
+#include <map>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/printable.h"
 #include "region/request/arguments.h"
 #include "region/resp/dispatch/command.h"
 
 namespace atolldb::resp {
 namespace {
 
+constexpr BytesView kScannedTypes[] = {"string", "list", "set", "zset", "hash", "stream"};
 constexpr int kHashBitsLeftOut = 16;
 constexpr uint64_t kItemStep = 1u << 12, kItemCursorMax = UINT64_MAX / kItemStep + 1;
 
@@ -45,6 +49,10 @@ std::optional<ScanOptions> scan_options(Conversation& c, size_t first, Op op) {
       out.pattern = c.words[i + 1];
     } else if (whole && op == Op::keys && equals(c.words[i], "type")) {
       out.type = lower(c.words[i + 1]);
+      if (std::ranges::count(kScannedTypes, *out.type) == 0) {
+        c.reply.error("ERR unknown type name '" + printable(BytesView(c.words[i + 1]).substr(0, 128)) + "'");
+        return std::nullopt;
+      }
     } else if (whole && equals(c.words[i], "count")) {
       const auto count = parse_number(c.words[i + 1]);
       if (!count || *count < 1) {
