@@ -33,6 +33,19 @@ std::optional<uint64_t> parse_cursor(BytesView word) {
   return negative ? 0 - cursor : cursor;
 }
 
+// Redis lists a small hash in the order of insertion, which Atoll does not record. The order of the names is
+// at least the same in every cluster.
+void sort_scanned_fields(std::vector<Bytes>& pairs) {
+  std::map<Bytes, Bytes> fields;
+  for (size_t i = 0; i + 1 < pairs.size(); i += 2)
+    fields.emplace(std::move(pairs[i]), std::move(pairs[i + 1]));
+  pairs.clear();
+  for (auto& [name, value] : fields) {
+    pairs.push_back(name);
+    pairs.push_back(std::move(value));
+  }
+}
+
 }  // namespace
 
 std::optional<ScanOptions> scan_options(Conversation& c, size_t first, Op op) {
@@ -86,6 +99,7 @@ Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value)) {
   if (options->cursor != 0) request.args.push_back(item_place(options->cursor));
   Response page = co_await c.ask(std::move(request));
   if (c.failed(page)) co_return;
+  if (op == Op::hgetall && options->cursor == 0 && page.value.empty()) sort_scanned_fields(page.values);
   const size_t width = op == Op::smembers ? 1 : 2;
   std::vector<Bytes> shown;
   for (size_t i = 0; i + width <= page.values.size(); i += width) {
