@@ -19,7 +19,6 @@ enum class SizeLimit : uint8_t {
   taken_items,
   taken_bytes,
   changed_list_items,
-  removed_rows,
   search_results,
   listed_key_bytes,
   lcs_words,

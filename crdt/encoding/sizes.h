@@ -29,8 +29,6 @@ inline constexpr size_t kRowValuesBytesMax = 7 * kSiblingsBytesMax;
 inline constexpr size_t kDeltaBytesMax = kRowValuesBytesMax + (16u << 20);
 // Of a set that one update stores over whatever is there: merging it is one event.
 inline constexpr size_t kStoredMembersMax = 65'536;
-// One write removes at most so many counters or list items, because it builds a part for each in one event.
-inline constexpr size_t kRemovedRowsMax = 1'000'000;
 // Collections of more rows are cleared in steps (crdt/rows/sweeps.h).
 inline constexpr size_t kClearedAtOnceMax = 1000;
 

@@ -53,7 +53,7 @@ void Draft::begin() {
   seen_.clear();
   after_.clear();
   if (is_large_) spilled_ = SpilledItems(stored_.prefix());
-  writes_ = cleared_at_ = 0;
+  writes_ = portions_ = cleared_at_ = 0;
   closes_timers_ = is_large_ = has_cleared_stored_ = false;
   Rows& rows = *this;
   data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
@@ -247,6 +247,7 @@ void Draft::apply(const Delta& delta) {
   ensure(delta.dot() == next_dot(), "a draft's writes take its dots in their order");
   if (is_large_) unspill_rows_of(delta);
   data_->apply(delta);
+  if (writes_ == cleared_at_) data_->left_to_clear_.clear();
   if (!delta.parts.empty() && delta.parts.front().name.tag == RowTag::header) note_cleared(delta);
   ++writes_;
   delta.after.each([this](const Dot& earlier) {

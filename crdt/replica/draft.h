@@ -29,8 +29,19 @@ namespace atolldb::crdt {
 // Replaces the provisional dots in the delta of one key, which are those from `first` on, by `dot`.
 void give_final_dot(Delta& delta, const Dot& first, const Dot& dot);
 
-// Returns a collection with values of which the key may store more than `items_min` items. It reads no row.
-std::optional<RowTag> large_collection_of(const Replica& replica, KeyView key, size_t items_min);
+// The progress of a clear whose items go in portions. It stays valid while only those portions change the
+// key.
+struct ClearProgress {
+  bool spares_values = false;  // The portions take only the rows without a live dot.
+  size_t collection = 0;       // This is an index in kCollections.
+  Bytes next = {};             // The next portion begins at this row, or else with the collection.
+  std::map<RowTag, std::set<RowId>> left = {};  // The clear itself has to visit these items.
+  bool has_stored_item = false, has_shown_item = false;
+  bool journals = false;  // The portions also take the items that need journal records.
+  // These two describe the portions since the caller has last reset them.
+  size_t update_bytes = 0;
+  bool has_journalled = false;
+};
 
 class Draft final : private Rows {
  public:
@@ -52,7 +63,7 @@ class Draft final : private Rows {
   void replace(const Delta& delta);
   // Does the work of a clear in advance for up to `rows` items, and returns true at the end. The next write
   // must be that clear, and the draft must not be read before it.
-  bool prepare_clear(RowTag tag, size_t rows);
+  bool prepare_clear(ClearProgress& progress, size_t rows);
   // Returns the latest expiry time of the values that the draft has hidden as expired, or 0.
   uint64_t passed() const { return std::max(passed_, data_->passed()); }
 
@@ -95,6 +106,7 @@ class Draft final : private Rows {
   void unspill(const Bytes& key, SpilledItems::Item&& item);
   void unspill_rows_of(const Delta& delta);
   size_t pack_first_spilled();
+  bool clear_portion(const KeyState& key, ClearProgress& progress, size_t rows);
   void note_cleared(const Delta& delta);
 
   const Replica& replica_;
@@ -127,14 +139,9 @@ class Draft final : private Rows {
   DotSet after_;  // the updates that the writes must follow
   uint64_t writes_ = 0, passed_ = 0;
 
-  struct Clearing {
-    Bytes next;            // The next step begins at this row.
-    std::set<RowId> left;  // The clear itself has to look at these items.
-    bool has_shown_item;
-  };
   SpilledItems spilled_{stored_.prefix()};  // These items lie beneath `rows_`.
   ItemPacker packer_;
-  std::optional<Clearing> clearing_;
+  uint64_t portions_ = 0;    // So many of the writes come from prepare_clear().
   uint64_t cleared_at_ = 0;  // This was `writes_` when prepare_clear() ended.
   bool is_large_ = false, is_packing_ = false, has_cleared_stored_ = false;
 };

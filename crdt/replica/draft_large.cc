@@ -11,6 +11,16 @@
 namespace atolldb::crdt {
 
 namespace {
+constexpr size_t kUpdateBytesOfBaseline = 24;  // The rest of an item's part needs no more bytes.
+// A portion journals no more than bound_journal() removes from one update to the next.
+constexpr size_t kRecordsOfPortionMax = 500, kRecordBytesOfPortionMax = 4U << 20;
+
+bool has_fewer_rows(const KeyRows& key, size_t rows) {
+  key.replica().rows().walk(key.prefix(), key_end(key.prefix()),
+                            [&rows](BytesView, BytesView) { return --rows > 0; });
+  return rows > 0;
+}
+
 // Most writes have seen only the version vector, which needs no bytes.
 Bytes encode_seen(const Part& seen) {
   Bytes out;
@@ -81,60 +91,77 @@ size_t Draft::pack_first_spilled() {
 
 // -- Clearing in steps
 
-std::optional<RowTag> large_collection_of(const Replica& replica, KeyView key, size_t items_min) {
-  const KeyRows rows(replica, key);
-  Bytes collection = tag_begin(rows.prefix(), RowTag::field);
-  for (const Collection& one : kCollections) {
-    collection.back() = static_cast<char>(one.tag);
-    if (one.has_values && replica.counts().is_counted(collection) &&
-        replica.counts().stored_count(collection).value_or(UINT64_MAX) > items_min)
-      return one.tag;
+// A clear has a part for each counter (KeyState::clear_item_rows()). Those parts are applied here in advance.
+// The portions leave the key's types as they are, so the stored key can stand for a draft without other
+// writes.
+bool Draft::prepare_clear(ClearProgress& progress, size_t rows) {
+  const bool is_as_stored = writes_ == portions_;
+  if (!is_as_stored && progress.left.empty() && has_fewer_rows(stored_, rows))
+    return true;  // The clear restarts the draft.
+  const KeyState key(is_as_stored ? replica_ : *data_, key_, KeyState::to_read);
+  for (; progress.collection < kCollections.size(); ++progress.collection) {
+    const Collection& one = kCollections[progress.collection];
+    if (progress.next.empty()) {
+      const Bytes first = tag_begin(key.prefix(), one.tag);
+      const bool is_listed = !one.has_values || key.replica().named_.find(first) != nullptr;
+      if (one.tag == RowTag::extent || (is_listed && !key.clears_in_full(one))) continue;
+      progress.next = first;
+      progress.has_stored_item = progress.has_shown_item = false;
+    }
+    if (!clear_portion(key, progress, rows)) return false;
   }
-  return std::nullopt;
+  if (is_as_stored) data_->named_ = replica_.named_.of_key(key.prefix());
+  data_->left_to_clear_ = std::move(progress.left);
+  cleared_at_ = writes_;
+  return true;
 }
 
-// A clear has a part for each counter (KeyState::clear_item_rows()). Those parts are applied here in advance.
-// The clear itself keeps the rows that affect its other parts, and one shown item, so that it finds the key.
-bool Draft::prepare_clear(RowTag tag, size_t rows) {
-  const KeyState key(*data_, key_, KeyState::to_read);
-  const Bytes collection = tag_begin(key.prefix(), tag);
-  if (key.type() != type_of(tag)) return true;
-  if (writes_ == 0 && !clearing_ && replica_.named_.find(collection) != nullptr) {
-    data_->named_ = replica_.named_.of_key(key.prefix());
-    return true;
-  }
-  Clearing& clearing = clearing_ ? *clearing_ : clearing_.emplace(Clearing{collection, {}, false});
-  const CollectionType& type = collection_type(tag);
+// Returns true at the end of the collection. The clear itself keeps the rows that affect its other parts, and
+// the first items, so that it still finds the collection.
+bool Draft::clear_portion(const KeyState& key, ClearProgress& progress, size_t rows) {
+  const Collection& collection = kCollections[progress.collection];
+  const CollectionType& type = collection_type(collection.tag);
+  const bool in_full = key.clears_in_full(collection);
+  if (!progress.left.contains(collection.tag))
+    progress.journals = key.hides_many(collection, data_->origin().packed_from);
+  std::set<RowId>& left = progress.left[collection.tag];
   const Row string = key.stored_string();
   Delta removal = key.begin_delta(next_dot());
   removal.contexts.push_back(key.clock());
-  const auto look_at = [&](const RowName& name, Row row) {
-    const bool has_early_timer =
-        std::ranges::any_of(row.live, [&](const Live& l) { return is_early_field_timer(key, row, l); });
+  size_t records = 0, record_bytes = 0;
+  const auto take = [&](const RowName& name, Row row) {
+    const auto is_early = [&](const Live& l) { return is_early_field_timer(key, row, l); };
+    bool stays = std::ranges::any_of(row.live, is_early) || is_anchor_row(string, name);
+    stays |= !row.live.empty() && (!std::exchange(progress.has_stored_item, true) || progress.spares_values);
     key.strip(name, row);
+    stays |= !row.live.empty() && !std::exchange(progress.has_shown_item, true);
     std::vector<Part> journal;
     Part part = type.remove_row(key, name, row, next_dot(), journal);
-    const bool is_first_shown = !row.live.empty() && !std::exchange(clearing.has_shown_item, true);
-    if (is_first_shown || has_early_timer || !journal.empty() || !row.context.empty() ||
-        !part.extra.empty() || is_anchor_row(string, name))
-      clearing.left.insert(name.id);
-    else if (!part.baselines.empty())
+    if (stays || (!journal.empty() && !progress.journals) || !row.context.empty() || !part.extra.empty()) {
+      left.insert(name.id);
+    } else if (!part.baselines.empty() || !journal.empty()) {
+      progress.update_bytes += kUpdateBytesOfBaseline * (1 + part.baselines.size());
       removal.parts.push_back(std::move(part));
+      records += journal.size();
+      for (Part& record : journal)
+        record_bytes += removal.parts.emplace_back(std::move(record)).subject.size();
+    }
   };
   const auto visit = [&](BytesView item, BytesView bytes) {
-    if (!type.is_plain(bytes)) look_at(name_in(item), decode_stored(name_in(item), bytes));
-    if (--rows == 0) clearing.next = Bytes(item) + '\0';
-    return rows > 0;
+    if (in_full || !type.is_plain(bytes)) take(name_in(item), decode_stored(name_in(item), bytes));
+    if (--rows == 0 || records >= kRecordsOfPortionMax || record_bytes >= kRecordBytesOfPortionMax)
+      progress.next = Bytes(item) + '\0';
+    return progress.next.empty();
   };
-  const Bytes from = clearing.next;
-  walk(from, tag_end(key.prefix(), tag), std::cref(visit));
-  release_anchors(removal);
-  if (!removal.parts.empty()) apply(removal);
-  if (rows == 0) return false;
-  data_->named_.assign(collection, std::move(clearing.left));
-  clearing_.reset();
-  cleared_at_ = writes_;
-  return true;
+  walk(std::exchange(progress.next, {}), tag_end(key.prefix(), collection.tag), std::cref(visit));
+  if (!removal.parts.empty()) {
+    release_anchors(removal);
+    sort_parts(removal.parts);
+    apply(removal);
+    ++portions_;
+  }
+  progress.has_journalled |= records > 0;
+  return progress.next.empty();
 }
 
 // Once a clear has removed all stored items, walks over live items need not pass their rows.

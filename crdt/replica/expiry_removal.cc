@@ -28,6 +28,15 @@ constexpr uint64_t kLookAtFieldsMs = 86'400'000;
 
 bool timer_removals_overtake() { return canary("timer_removal_overtakes"); }
 
+// A clear repeats the baselines of removed counters until those are dropped (rule 13).
+bool has_many_idle_rows(const KeyState& key, RowTag tag) {
+  constexpr size_t kIdleRowsMax = 100'000;
+  size_t idle = 0;
+  const auto count = [&idle](BytesView, BytesView row) { return holds_live(row) || ++idle <= kIdleRowsMax; };
+  key.replica().rows().walk(tag_begin(key.prefix(), tag), tag_end(key.prefix(), tag), std::cref(count));
+  return idle > kIdleRowsMax;
+}
+
 // Returns when to check a key again if `timer` survives a removal. A timer that has expired, or whose values
 // have not arrived, is polled, because it can go once the missing updates arrive or turn out to be lost.
 uint64_t next_look(const KeyState& key, const Timer& timer, uint64_t now_ms) {
@@ -402,6 +411,7 @@ Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot, Idl
     // A clear must list every counter, so portions go first until one small clear suffices.
     if (std::optional<Delta> portion = key.remove_counters(one.tag, kItemsOfRemoval, dot))
       return {std::move(portion), replica.time() + kNextPortionMs};
+    if (has_many_idle_rows(key, one.tag)) return {std::nullopt, replica.time() + kLookAgainMs};
   }
   Removal removal(key, dot, 0, replica.time(), idle);
   removal.take_values(kItemsOfRemoval);

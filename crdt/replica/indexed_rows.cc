@@ -108,10 +108,11 @@ void IndexedRows::note_clear(BytesView prefix, const Delta& clear, const Section
   if (at == entries_.end() || at->second.owner != clear.dot().actor) return;
   Entry& entry = at->second;
   std::set<RowName> unsent;
+  const size_t names_max = bytes_max_ / 2 / kIndexNameBytes;  // A larger entry is evicted.
   const auto compare = [&](BytesView key, BytesView row) {
     const RowName name = parse_row_key(key)->name;
     if (!holds_live(row) && !passes_on(clear, section, name, decode_stored(name, row))) unsent.insert(name);
-    return true;
+    return unsent.size() <= names_max;
   };
   if (entry.clear && clear.after.contains(*entry.clear)) {
     Bytes row;

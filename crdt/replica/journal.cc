@@ -136,23 +136,21 @@ Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::
 }
 
 namespace {
-// A write that removes a large losing collection has a record for each item, which may be more than an update
-// can hold. This function keeps the latest records, and returns the number of the others.
-size_t drop_surplus_records(std::vector<Part>& parts, size_t& records, size_t& bytes) {
-  const size_t update_max = limit_of(SizeLimit::update_bytes, kDeltaBytesMax);
-  const size_t size = bytes + records * kRecordPartBytes, kept_max = update_max / 2;
-  if (size <= (records > kJournalRecordsMax ? kept_max : update_max)) return 0;
+size_t drop_surplus_of(std::vector<Part>& parts) {
+  const size_t kept_max = limit_of(SizeLimit::update_bytes, kDeltaBytesMax) / 2;
+  size_t bytes = 0;
   std::vector<BoundedRecord> own;
   for (const Part& part : parts) {
     if (part.name.tag != RowTag::journal || part.live.empty()) continue;
     const JournalRecord record = decode_journal_record(part.subject).value();
-    own.push_back({record.hlc, record.loser, part.subject.size(), part.name});
+    own.push_back({record.hlc, record.loser, part.subject.size() + kRecordPartBytes, part.name});
+    bytes += own.back().bytes;
   }
   std::ranges::stable_sort(own, is_newer);
   std::vector<RowName> dropped;
-  for (; records > 1 && bytes + records * kRecordPartBytes > kept_max; own.pop_back()) {
+  for (; own.size() > 1 && bytes > kept_max; own.pop_back()) {
     dropped.push_back(own.back().name);
-    --records, bytes -= own.back().bytes;
+    bytes -= own.back().bytes;
   }
   std::ranges::sort(dropped);
   return std::erase_if(parts,
@@ -170,7 +168,6 @@ size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_k
   // A large value triggers the check, too, because it must fit into one sync frame together with its journal.
   const bool much = records >= kManyRecords || bytes >= kManyBytes || written >= kLargeValue;
   if (!much && (records == 0 || !counts_now(delta.dot()))) return 0;
-  const size_t surplus = drop_surplus_records(parts, records, bytes);
   const KeyRows key(replica, of_key);
   std::vector<BoundedRecord> stamped, others;
   const auto visit = [&](BytesView row_key, BytesView row_bytes) {
@@ -197,9 +194,15 @@ size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_k
     ++gone;
   }
   if (gone > 0) sort_parts(parts);
-  return surplus + gone;
+  return gone;
 }
 }  // namespace
+
+size_t drop_surplus_records(Delta& delta) {
+  size_t dropped = drop_surplus_of(delta.parts);
+  for (Section& section : delta.more) dropped += drop_surplus_of(section.parts);
+  return dropped;
+}
 
 size_t bound_journal(const Replica& replica, Delta& delta) {
   size_t gone = bound_journal_of(replica, delta, delta.key, delta.parts);

@@ -39,5 +39,8 @@ Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::
 // kJournalBytesMax. Returns the number of removed records. Only some updates check the limits, so a key may
 // have a few dozen records more.
 size_t bound_journal(const Replica& replica, Delta& delta);
+// Shrinks an update that is too large to be committed, because it journals a large losing collection. Each
+// key keeps its latest records, and far more than bound_journal() leaves. Returns the number of the others.
+size_t drop_surplus_records(Delta& delta);
 
 }  // namespace atolldb::crdt

@@ -79,7 +79,7 @@ void KeyRows::walk_range(RowTag tag, BytesView after, BytesView up_to, const Row
 // The walk looks the shown version up only when it meets an item of any version, which a queue never has.
 // It jumps over each hidden version into which no item has been inserted.
 template <bool kBack>
-void KeyRows::walk_list(BytesView after, const Rows::Visitor& visit) const {
+void KeyRows::walk_list(BytesView from, const Rows::Visitor& visit) const {
   std::optional<RowId> met;
   std::vector<ListVersion> versions;
   const auto visit_shown = [&](BytesView key, BytesView bytes) {
@@ -90,7 +90,8 @@ void KeyRows::walk_list(BytesView after, const Rows::Visitor& visit) const {
     met = item.id;
     return false;
   };
-  walk_range<kBack>(RowTag::item, after, {}, std::cref(visit_shown));
+  walk_range<kBack>(RowTag::item, kBack ? BytesView() : from, kBack ? from : BytesView(),
+                    std::cref(visit_shown));
   if (!met) return;
   versions = versions_of(*this);
   RowId first{}, last;  // The rest of the walk lies between these ids.
@@ -122,8 +123,8 @@ void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit
   tag == RowTag::item ? walk_list<false>(after, visit) : walk_range<false>(tag, after, {}, visit);
 }
 
-void KeyRows::walk_items_back(RowTag tag, const Rows::Visitor& visit) const {
-  tag == RowTag::item ? walk_list<true>({}, visit) : walk_range<true>(tag, {}, {}, visit);
+void KeyRows::walk_items_back(RowTag tag, const Rows::Visitor& visit, BytesView last) const {
+  tag == RowTag::item ? walk_list<true>(last, visit) : walk_range<true>(tag, {}, last, visit);
 }
 
 void KeyRows::walk_items_between(RowTag tag, const RowId& first, const RowId& last, bool descending,

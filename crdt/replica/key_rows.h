@@ -42,8 +42,8 @@ class KeyRows {
   // after the row id `after`, or at the first item if `after` is empty. Items without a live dot may be
   // skipped. The visitor must not change rows, nor begin another walk.
   void walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const;
-  // Like walk_items(), but visits all items from the last to the first.
-  void walk_items_back(RowTag tag, const Rows::Visitor& visit) const;
+  // Like walk_items(), but goes backwards from the row id `last`, or from the last item if `last` is empty.
+  void walk_items_back(RowTag tag, const Rows::Visitor& visit, BytesView last = {}) const;
   // Visits the items from `first` up to and including `last`. Requires: `first` does not lie behind `last`.
   void walk_items_between(RowTag tag, const RowId& first, const RowId& last, bool descending,
                           const Rows::Visitor& visit) const;
@@ -100,7 +100,7 @@ class KeyRows {
   template <bool kBack>
   void walk_range(RowTag tag, BytesView after, BytesView up_to, const Rows::Visitor& visit) const;
   template <bool kBack>
-  void walk_list(BytesView after, const Rows::Visitor& visit) const;
+  void walk_list(BytesView from, const Rows::Visitor& visit) const;
 };
 
 // Returns Errc::invalid unless a client's cursor `after` is valid for walk_items().

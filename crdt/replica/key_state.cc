@@ -6,10 +6,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
-#include "crdt/base/printable.h"
 #include "crdt/base/prng.h"
-#include "crdt/base/size_limits.h"
-#include "crdt/encoding/sizes.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/extent_losses.h"
@@ -21,8 +18,8 @@ namespace atolldb::crdt {
 namespace {
 
 constexpr size_t kItemsSearchedForTtl = 16;
-// A clear repeats the earlier removals that rows without a live dot record, unless there are more such rows.
-constexpr size_t kRepeatedRemovalsMax = 300'000;
+// One update journals up to this multiple of Origin::packed_from, which is normally 300,000 hidden items.
+constexpr size_t kJournalledByPackedRow = 60;
 
 // Returns the row of an item that has been incremented.
 std::optional<Row> decode_counter(const RowName& name, BytesView bytes) {
@@ -183,26 +180,6 @@ Delta KeyState::remove_value(const Dot& dot) const {
   return delta;
 }
 
-// A draft is left to the limits of its transaction or script.
-Status KeyState::check_counters() const {
-  if (replica_.is_copy_) return ok();
-  const size_t limit = limit_of(SizeLimit::removed_rows, kRemovedRowsMax);
-  size_t counters = 0;
-  const auto count = [&](BytesView row_key, BytesView bytes) {
-    return !decode_counter(name_in(row_key), bytes) || ++counters <= limit;
-  };
-  for (const RowTag tag : {RowTag::field, RowTag::scored})
-    if (const Bytes collection = tag_begin(prefix_, tag);
-        replica_.counts().stored_count(collection) > limit &&
-        replica_.named_items().find(collection) == nullptr)
-      walk_stored(tag, std::cref(count));
-  if (counters <= limit) return ok();
-  return {Errc::too_large, "the key \"" + printable_name(name_.bytes()) + "\" has more than " +
-                               std::to_string(kRemovedRowsMax) +
-                               " incremented items, and nothing was done; send the Redis command DEL for "
-                               "this key alone, outside a pipeline or transaction"};
-}
-
 // A removed counter keeps its row for a while. The walk begins at a pseudo-random item, so that it does not
 // pass the rows of all earlier calls.
 std::optional<Delta> KeyState::remove_counters(RowTag tag, size_t wanted, const Dot& dot) const {
@@ -232,13 +209,28 @@ Delta KeyState::remove_all(const Dot& dot) const {
   return delta;
 }
 
-void KeyState::clear_items(const Dot& dot, Delta& delta) const {
+bool KeyState::clear_within_limit(const Dot& dot, Delta& delta) const {
+  if (!clear_items(dot, delta, replica_.removal_limit())) return false;
+  sort_parts(delta.parts);
+  return true;
+}
+
+bool KeyState::clears_in_full(const Collection& collection) const {
+  return hides(collection) || replica_.ahead_.any(clock());
+}
+
+bool KeyState::hides_many(const Collection& collection, size_t packed_from) const {
+  return hides(collection) && count_items(collection.tag) / kJournalledByPackedRow > packed_from;
+}
+
+bool KeyState::clear_items(const Dot& dot, Delta& delta, size_t rows_max) const {
   Part header = seen_part(header_row(), header_.row);
-  if (has_item_rows_) clear_item_rows(dot, header, delta);
+  if (has_item_rows_ && !clear_item_rows(dot, header, delta, rows_max)) return false;
   if (has_item_rows_) ExtentLosses(*this).journal_all(delta);
   if (has_item_rows_ && replica_.origin().records_basis) delta.parts.push_back(delete_mark(dot));
   if (type() == Type::list) collection_type(RowTag::item).journal_version_conflicts(*this, dot, delta.parts);
   delta.parts.push_back(std::move(header));
+  return true;
 }
 
 // A clear removes items through the causal context in the header row's part. An item needs its own part only
@@ -250,24 +242,22 @@ void KeyState::clear_items(const Dot& dot, Delta& delta) const {
 // items with values, it reads the rows listed in NamedItems, or all rows if there is no such list.
 //
 // Instead of repeating the parts of this actor's previous clear, the update is ordered after that clear.
-void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const {
+bool KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta, size_t rows_max) const {
   struct Clearing {
     const Collection* collection;
     const CollectionType* type;
     bool in_full;
+    bool keeps_values_together;  // Portions would not take the live items.
   };
   std::array<Clearing, kCollections.size()> all{};
-  std::ranges::transform(kCollections, all.begin(), [&](const Collection& collection) {
-    return Clearing{&collection, &collection_type(collection.tag),
-                    hides(collection) || replica_.ahead_.any(clock())};
+  std::ranges::transform(kCollections, all.begin(), [&](const Collection& one) {
+    const bool in_full = clears_in_full(one);
+    return Clearing{
+        &one, &collection_type(one.tag), in_full,
+        in_full && rows_max != SIZE_MAX && hides(one) && !hides_many(one, replica_.origin().packed_from)};
   });
-  const size_t repeated_max = limit_of(SizeLimit::removed_rows, kRepeatedRemovalsMax);
-  size_t idle_rows = 0;
-  std::vector<Part> repeated;
   const auto clear_row = [&](const Clearing& clearing, BytesView row_key, BytesView bytes) {
     if (!clearing.in_full && clearing.type->is_plain(bytes)) return true;
-    const bool is_idle = !holds_live(bytes);
-    if (is_idle && ++idle_rows > repeated_max) return true;
     const RowName item = name_in(row_key);
     Row row = decode_stored(item, bytes);
     const bool has_early_timer =
@@ -278,7 +268,7 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
       header.extra.join(std::exchange(row.context, {}));
     Part part = clearing.type->remove_row(*this, item, row, dot, delta.parts);
     if (!row.context.empty() || !part.baselines.empty() || has_early_timer)
-      (is_idle ? repeated : delta.parts).push_back(std::move(part));
+      delta.parts.push_back(std::move(part));
     return true;
   };
 
@@ -286,27 +276,36 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
   const std::optional<Rows::SinceClear> since = rows.since_clear(prefix_, dot.actor);
   const bool follows_clear = since && clock().contains(since->clear);
   if (follows_clear) delta.after.insert(since->clear);
+  size_t passed = 0;
   for (const Clearing& clearing : all) {
     const RowTag tag = clearing.collection->tag;
     const auto visit = [&](BytesView key, BytesView bytes) { return clear_row(clearing, key, bytes); };
-    if (follows_clear) {
-      Bytes bytes;
+    const auto visit_within_limit = [&](BytesView key, BytesView bytes) {
+      if (tag != RowTag::extent && !(clearing.keeps_values_together && holds_live(bytes))) ++passed;
+      return passed <= rows_max && visit(key, bytes);
+    };
+    Bytes stored;
+    const auto visit_listed = [&](const std::set<RowId>& ids) {
+      for (const RowId& id : ids)
+        if (const Bytes key = row_key(prefix_, {tag, id}); rows.get(key, stored)) visit(key, stored);
+    };
+    if (const auto left = replica_.left_to_clear_.find(tag); left != replica_.left_to_clear_.end()) {
+      visit_listed(left->second);
+    } else if (follows_clear) {
       for (const RowName& item : since->rows) {
-        if (item.tag != tag) continue;
-        if (const Bytes key = row_key(prefix_, item); rows.get(key, bytes)) visit(key, bytes);
+        if (item.tag != tag || passed > rows_max) continue;
+        if (const Bytes key = row_key(prefix_, item); rows.get(key, stored)) visit_within_limit(key, stored);
       }
     } else if (const auto* named =
                    clearing.in_full ? nullptr : replica_.named_items().find(tag_begin(prefix_, tag))) {
-      Bytes bytes;
-      for (const RowId& id : *named)
-        if (const Bytes key = row_key(prefix_, {tag, id}); rows.get(key, bytes)) visit(key, bytes);
+      visit_listed(*named);
     } else if (clearing.in_full || clearing.collection->has_values) {
-      rows.walk(tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
+      rows.walk(tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit_within_limit));
     } else {
       walk_waiting(rows, replica_.waiting_, tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
     }
   }
-  if (idle_rows <= repeated_max) std::ranges::move(repeated, std::back_inserter(delta.parts));
+  return passed <= rows_max;
 }
 
 }  // namespace atolldb::crdt

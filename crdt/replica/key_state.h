@@ -73,22 +73,26 @@ class KeyState : public KeyRows {
   Part seen_item(const RowName& row_name, const Row& row) const;
   // Returns an update that removes the key's value. Its parts are not sorted.
   Delta remove_value(const Dot& dot) const;
-  // Appends the parts that remove the items of all collections.
-  void clear_items(const Dot& dot, Delta& delta) const;
-  // Returns Errc::too_large if remove_all() would have to name more than kRemovedRowsMax counters.
-  Status check_removable() const { return has_item_rows_ ? check_counters() : ok(); }
+  // Appends the parts that remove the items of all collections. Returns false, and leaves `delta` incomplete,
+  // if that takes more than `rows_max` rows.
+  bool clear_items(const Dot& dot, Delta& delta, size_t rows_max = SIZE_MAX) const;
+  // Whether a clear has to read even the plain items of the collection.
+  bool clears_in_full(const Collection& collection) const;
+  // Whether the collection is hidden, and has too many items to journal them in one update.
+  bool hides_many(const Collection& collection, size_t packed_from) const;
   // Returns an update that removes `wanted` incremented items, or nothing if the collection has fewer.
   std::optional<Delta> remove_counters(RowTag tag, size_t wanted, const Dot& dot) const;
   // Returns the update that DEL is. A mutator that replaces the key adds its values to this update.
   Delta remove_all(const Dot& dot) const;
+  // Completes the result of remove_value() as remove_all() does. Returns false at Replica::removal_limit().
+  bool clear_within_limit(const Dot& dot, Delta& delta) const;
 
  private:
   friend class Replica;  // takes the rows over in remember()
 
   void apply_time();
   void find_first_collection(RowTag from);
-  Status check_counters() const;
-  void clear_item_rows(const Dot& dot, Part& header, Delta& delta) const;
+  bool clear_item_rows(const Dot& dot, Part& header, Delta& delta, size_t rows_max) const;
 
   HeldRow header_;
   HeldRow string_;

@@ -32,6 +32,10 @@ struct Mutation {
 };
 
 Error wrong_type();
+// A mutator returns this error at Replica::removal_limit(). Clients never see the error.
+Error needs_portions();
+bool asks_for_portions(Errc code, BytesView message);
+inline bool asks_for_portions(const Error& error) { return asks_for_portions(error.code, error.message); }
 
 // These return Errc::too_large. `what` begins the message, as in "an element".
 Status check_key(KeyView key);

@@ -86,12 +86,6 @@ void NamedItems::restart_all() {
   }
 }
 
-void NamedItems::assign(const Bytes& collection, std::set<RowId>&& ids) {
-  if (const auto at = lists_.find(collection); at != lists_.end()) drop(at);
-  ids_ += ids.size();
-  lists_[collection] = {.ids = std::move(ids), .rows = INT32_MAX, .whole = true};
-}
-
 void NamedItems::drop(Lists::iterator at) {
   ids_ -= at->second.ids.size();
   unfinished_.erase(at->first);

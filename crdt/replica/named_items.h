@@ -31,8 +31,6 @@ class NamedItems {
   // The collection may be large.
   void begin(BytesView collection);
   void restart_all();
-  // Gives a draft's collection a whole list, whatever its length.
-  void assign(const Bytes& collection, std::set<RowId>&& ids);
 
   bool has_work() const { return !unfinished_.empty(); }
   // Reads about `rows_max` rows of one collection, and returns their number. If `met_damage` says that a row

@@ -220,9 +220,9 @@ Result<Mutation> Replica::del(KeyView key, const Dot& dot, Hlc) {
   if (Status checked = check_key(key); !checked) return checked.error();
   KeyState state(*this, key, KeyState::to_write);
   if (!state.holds_any_value()) return Mutation{};
-  if (Status checked = state.check_removable(); !checked) return checked.error();
   const bool exists = state.type() != Type::none;
-  Mutation out{.delta = state.remove_all(dot), .count = exists ? 1 : 0, .is_change = exists};
+  Mutation out{.delta = state.remove_value(dot), .count = exists ? 1 : 0, .is_change = exists};
+  if (!state.clear_within_limit(dot, out.update())) return needs_portions();
   release_anchors(out.update());
   remember(std::move(state));
   return out;

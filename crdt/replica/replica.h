@@ -18,8 +18,10 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -121,6 +123,10 @@ class Replica {
   void remember(KeyState&& key, PlainFields&& fields = {});
   const Origin& origin() const { return origin_; }
   void set_origin(const Origin& origin) { origin_ = origin; }
+  // A mutator that would pass more rows to remove them returns needs_portions() instead (rule 90 of
+  // docs/internals/replication.md). A caller that can make portions sets the limit for one mutator.
+  size_t removal_limit() const { return removal_limit_; }
+  void set_removal_limit(size_t rows = SIZE_MAX) { removal_limit_ = rows; }
 
   // -- Shortcuts for the members of read_time() that every request uses
   void set_time(uint64_t now_ms) { time_.set(now_ms); }
@@ -333,6 +339,9 @@ class Replica {
   const size_t cleared_at_once_max_;
 
   Origin origin_;
+  size_t removal_limit_ = SIZE_MAX;
+  // After Draft::prepare_clear(), the next clear has to visit only these items of these collections.
+  std::map<RowTag, std::set<RowId>> left_to_clear_;
   DotSet clock_;
   WaitingRows waiting_;
   std::vector<NodeNumber> retired_;  // sorted

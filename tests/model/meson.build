@@ -5,6 +5,7 @@ python = import('python').find_installation('python3')
 specifications = ['check', 'model']
 
 test('model data', python, args: [files('data_model.py'), '--runs', '1500'], suite: specifications, timeout: 300)
+test('model removals', python, args: [files('removal_model.py')], suite: specifications, timeout: 120)
 test('model coordinator', python, args: [files('coordinator_model.py'), '--runs', '40'], suite: specifications, timeout: 300)
 test('model weak', python, args: [files('weak_model.py'), '--runs', '40'], suite: specifications, timeout: 120)
 test('model weak, more runs', python, args: [files('weak_model.py'), '--runs', '2000'], suite: ['long'], timeout: 900)

@@ -10,10 +10,16 @@ namespace atolldb::testing::large_key_tests {
 namespace {
 
 struct LargeWorld : TransactionWorld {
-  explicit LargeWorld(uint32_t regions = 1)
-      : TransactionWorld(WorldOptions{
-            .regions = regions, .nodes = 2, .n = 1, .r = 1, .w = 1, .partitions = 1, .by_slots = true}) {}
+  // With `has_small_updates`, each portion of a large removal is an update of its own.
+  explicit LargeWorld(uint32_t regions = 1, bool has_small_updates = false)
+      : TransactionWorld(options(regions, has_small_updates)) {}
 
+  static WorldOptions options(uint32_t regions, bool has_small_updates) {
+    WorldOptions out{
+        .regions = regions, .nodes = 2, .n = 1, .r = 1, .w = 1, .partitions = 1, .by_slots = true};
+    if (has_small_updates) out.clears.merged_at_once_max = 4;
+    return out;
+  }
   Bytes run(const Bytes& command) {
     std::istringstream words(command);
     return ask(client, Words(std::istream_iterator<Bytes>(words), std::istream_iterator<Bytes>()));
@@ -73,51 +79,87 @@ TEST_CASE("large keys: the sources of a combination have several pages, each mem
 
 TEST_CASE("large keys: a key has too many counters for one update, it goes and later increments stay",
           "[region]") {
-  const bool is_hash = GENERATE(true, false), flushes = GENERATE(true, false);
-  LargeWorld world(2);
-  world.fill("k", "1, 100", is_hash ? "HINCRBY" : "ZINCRBY", "i, i");
+  const Bytes removal = GENERATE("FLUSHALL", "EXPIRE k 0 LT");
+  const bool is_hash = removal == "FLUSHALL";
+  LargeWorld world(2, true);
+  world.fill("k", "1, 1500", is_hash ? "HINCRBY" : "ZINCRBY", "i, i");
   world.converge();
   world.cut_regions(RegionId{0}, RegionId{1});
-  RedisClient& remote = world.connect(world.node(1, 0));
-  world.ask(remote, {is_hash ? "HINCRBY" : "ZINCRBY", "k", "7", "7"});
-  const LoweredLimit lowered(SizeLimit::removed_rows, flushes ? 30 : 25);
-  REQUIRE(world.run(is_hash ? "HLEN k" : "ZCARD k") == ":100\r\n");
-  CHECK_THAT(world.run("SET k value"), Catch::StartsWith("-TOOLARGE the key \"k\""));
-  CHECK(world.run(flushes ? "FLUSHALL" : "UNLINK k") == (flushes ? "+OK\r\n" : ":1\r\n"));
-  CHECK(world.run("EXISTS k") == ":0\r\n");
+  world.ask(world.connect(world.node(1, 0)), {is_hash ? "HINCRBY" : "ZINCRBY", "k", "7", "7"});
+  CHECK(world.run(removal) == (is_hash ? "+OK\r\n" : ":1\r\n"));
+  CHECK(world.run("SET k value NX") == "+OK\r\n");
+  CHECK(world.run("GETDEL k") == "$5\r\nvalue\r\n");
   world.converge();
   CHECK(world.run(is_hash ? "HGETALL k" : "ZRANGE k 0 -1 WITHSCORES") == resp::encode({"7", "7"}));
 }
 
-TEST_CASE("large keys: a write follows a delete in steps, the delete never removes that write", "[region]") {
-  LargeWorld world;
-  world.fill("k", "1, 100", "HINCRBY", "i, i");
-  REQUIRE(world.run("HLEN k") == ":100\r\n");
-  const LoweredLimit lowered(SizeLimit::removed_rows, 10);
-  world.client.send({"DEL", "k"});
-  CHECK_THAT(world.run("HSET k early 1"), Catch::StartsWith("-TOOLARGE"));
-  CHECK(world.run("HLEN k") == ":101\r\n");
-  bool has_sent = false;
-  world.client.on_request = [&](const region::Request& request) {
-    if (request.op == region::Op::remove_counters && !std::exchange(has_sent, true))
-      world.client.send({"HSET", "k", "late", "1"});
-  };
-  CHECK(world.run("DEL k") == ":1\r\n:1\r\n");
+TEST_CASE("large keys: a delete is too large for a transaction, it keeps its place in a pipeline",
+          "[region]") {
+  LargeWorld world(1, true);
+  world.run(GENERATE("SELECT 0", "SELECT 1"));
+  world.fill("k", "1, 1500", "HINCRBY", "i, i");
+  const LoweredLimit lowered(SizeLimit::draft_rows, 100);
+  for (const Words& words : Commands{{"HSET", "k", "early", "1"}, {"INCR", "n"}, {"UNLINK", "k"}})
+    world.client.send(words);
+  CHECK(world.run("HSET k late 1") == ":1\r\n:1\r\n:1\r\n:1\r\n");
   CHECK(world.run("HKEYS k") == resp::encode({"late"}));
 }
 
+TEST_CASE("large keys: a delete outlasts the timeout of its request, it still ends", "[region]") {
+  LargeWorld world(1, true);
+  world.fill("k", "1, 1500", "HINCRBY", "i, i");
+  REQUIRE(world.run("HLEN k") == ":1500\r\n");
+  world.set_sync_time(Duration::millis(300));
+  world.call(world.coordinator, {.op = region::Op::del, .key = "k", .deadline_ms = 200});
+  CHECK(world.run("EXISTS k") == ":0\r\n");
+}
+
 TEST_CASE("large keys: a trim is too large for one update, it keeps the same items", "[region]") {
-  LargeWorld world;
-  const LoweredLimit lowered(SizeLimit::removed_rows, 7);
-  for (const Bytes range :
-       {"0 2", "-3 -1", "37 99", "-99 -38", "18 20", "-22 -20", "18 -20", "-22 20", "9 3"}) {
+  LargeWorld world(1, true);
+  const LoweredLimit lowered(SizeLimit::changed_list_items, 1'024);
+  for (const Bytes range : {"600 602", "-602 -600", "1100 -5"}) {
     INFO(range);
     world.run("DEL k");
-    world.fill("k", "1, 40", "RPUSH", "i");
+    world.fill("k", "1, 1200", "RPUSH", "i");
     const Bytes kept = world.run("LRANGE k " + range);
     CHECK(world.run("LTRIM k " + range) == "+OK\r\n");
     CHECK(world.run("LRANGE k 0 -1") == kept);
   }
+}
+
+TEST_CASE("large keys: LREM is too large for one update, it removes the same items", "[region]") {
+  LargeWorld world(1, true);
+  const LoweredLimit lowered(SizeLimit::changed_list_items, 1'024);
+  for (const auto& [count, kept] : std::map<Bytes, Words>{
+           {"0", {"500", "1000"}}, {"1197", {"500", "1000", "x"}}, {"-1197", {"x", "500", "1000"}}}) {
+    world.run("DEL k");
+    world.fill("k", "1, 1200", "RPUSH", "i % 500 == 0 and i or 'x'");
+    CHECK(world.run("LREM k " + count + " x") == (count == "0" ? ":1198\r\n" : ":1197\r\n"));
+    CHECK(world.run("LRANGE k 0 -1") == resp::encode(kept));
+  }
+}
+
+TEST_CASE("large keys: XADD trims many entries, only a valid addition removes them", "[region]") {
+  LargeWorld world(1, true);
+  const LoweredLimit lowered(SizeLimit::stream_entries, 1'100);
+  const Bytes trim = GENERATE("MAXLEN 2", "MINID 1200");
+  world.fill("k", "1, 1200", "XADD", "i, 'f', 'v'");
+  CHECK(world.run("XADD k " + trim + " 7 f v").starts_with("-ERR"));
+  CHECK(world.run("XLEN k") == ":1200\r\n");
+  CHECK(world.run("XADD k " + trim + " 1201 f v") == "$6\r\n1201-0\r\n");
+  CHECK(world.run("XLEN k") == ":2\r\n");
+}
+
+TEST_CASE("large keys: a string hides many counters, a delete journals them in portions", "[region]") {
+  LargeWorld world(2, true);
+  world.cut_regions(RegionId{0}, RegionId{1});
+  world.fill("k", "1, 1100", "HINCRBY", "i, i");
+  world.ask(world.connect(world.node(1, 0)), {"SET", "k", "winner"});
+  world.converge();
+  CHECK(world.run("DEL k") == ":1\r\n");
+  world.converge();
+  CHECK(world.run("EXISTS k") == ":0\r\n");
+  CHECK(world.rows_stored(world.coordinator) >= 1'000);
 }
 
 TEST_CASE("large keys: a losing hash is larger than an update, its key can be deleted", "[region]") {

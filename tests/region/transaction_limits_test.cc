@@ -43,8 +43,8 @@ const std::vector<Row>& rows() {
        "SPOP set 9999; ZPOPMIN zset 3; ZPOPMAX zset 3; ZMPOP 1 zset MIN COUNT 3; BZMPOP 0 2 new zset MIN "
        "COUNT 3; ZRANDMEMBER zset 3"},
       {taken_bytes, 3, "LPOP list 3; SPOP set 3; SRANDMEMBER set 3; XCLAIM stream group other 0 1 2 3"},
-      {changed_list_items, 1, "LPUSH list a b; RPUSHX list a b; RENAME list hash"},
-      {removed_rows, 1, "LREM list 0 one; LTRIM list 0 0"},
+      {changed_list_items, 1,
+       "LPUSH list a b; RPUSHX list a b; LREM list 0 one; LTRIM list 0 0; RENAME list hash"},
       {search_results, 1,
        "LPOS list one COUNT 0; GEOSEARCH zset FROMMEMBER one BYRADIUS 999 km; GEORADIUS zset 1 1 999 km; "
        "GEORADIUSBYMEMBER zset one 999 km STORE copy; GEOSEARCHSTORE copy zset FROMMEMBER one BYRADIUS 999 "

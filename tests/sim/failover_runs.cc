@@ -282,6 +282,35 @@ void large_map_is_deleted(uint64_t seed) {
 }
 
 using FailoverRun = void (*)(uint64_t);
+// The coordinator fails between the updates of a trim, whose first index counts from the shrinking end.
+void large_trim_is_interrupted(uint64_t seed) {
+  constexpr int64_t kItems = 4'000, kKept = 100;
+  WorldOptions options = three_replicas(seed);
+  options.clears.merged_at_once_max = 4;
+  Stage at(options);
+  region::Request push = request_on(region::Op::rpush, "list");
+  push.args.assign(kItems, "item");
+  const uint32_t leader = at.world.machine(at.call(0, std::move(push)).node), other = (leader + 1) % 3;
+  expect(at.wait([&] { return at.world.rows_stored(other) >= kItems; }), "the list is not replicated");
+  const auto outcome = std::make_shared<std::optional<region::Outcome>>();
+  at.world.request(
+      other,
+      {.op = region::Op::ltrim,
+       .key = "list",
+       .args = {std::to_string(kItems - kKept), "-1"},
+       .by_user = true},
+      [outcome](const region::Response* response) {
+        if (response != nullptr) *outcome = response->outcome;
+      },
+      "Rpipeln");
+  at.world.run_until([&] { return at.world.rows_stored(other) < kItems - kKept; }, Duration::seconds(5),
+                     Duration::millis(1));
+  at.world.kill(leader, false);
+  at.wait([&] { return outcome->has_value(); });
+  expect(at.call(other, request_on(region::Op::llen, "list")).number >= kKept, "the trim has run twice");
+  expect(*outcome == region::Outcome::unknown, "the client does not learn that the trim was interrupted");
+}
+
 const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
   static const std::map<std::string, FailoverRun, std::less<>> kRuns{
       {"failover: frozen", [](uint64_t seed) { coordinator_freezes(seed, false); }},
@@ -316,6 +345,7 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: merge, readers", large_set_is_read},
       {"failover: merge, power", power_fails_within_merge},
       {"failover: merge, sync", replica_syncs_within_merge},
+      {"failover: large trim", large_trim_is_interrupted},
       {"failover: large map", large_map_is_deleted}};
   return kRuns;
 }

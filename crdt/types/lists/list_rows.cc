@@ -17,9 +17,9 @@ auto over_live_items(const std::function<bool(const Item&)>& visit) {
 
 }  // namespace
 
-void walk(const KeyRows& key, End from, const std::function<bool(const Item&)>& visit) {
-  if (from == End::left) return walk_behind(key, {}, visit);
-  key.walk_items_back(RowTag::item, over_live_items(visit));
+void walk(const KeyRows& key, End from, const std::function<bool(const Item&)>& visit, BytesView cursor) {
+  if (from == End::left) return walk_behind(key, cursor, visit);
+  key.walk_items_back(RowTag::item, over_live_items(visit), cursor);
 }
 
 void walk_behind(const KeyRows& key, BytesView after, const std::function<bool(const Item&)>& visit) {

@@ -22,7 +22,8 @@ struct Item {
 };
 
 // Visits the live items from one end, until the visitor returns false. The visitor must not begin a walk.
-void walk(const KeyRows& key, End from, const std::function<bool(const Item&)>& visit);
+// A walk can resume at the row id `cursor`, which it visits again only from the right.
+void walk(const KeyRows& key, End from, const std::function<bool(const Item&)>& visit, BytesView cursor = {});
 // Does the same from the left, behind the row id `after`.
 void walk_behind(const KeyRows& key, BytesView after, const std::function<bool(const Item&)>& visit);
 // Walks from the nearer end. Returns nothing if the index lies beyond an end.

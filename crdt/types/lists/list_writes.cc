@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <string>
 
-#include "crdt/base/printable.h"
 #include "crdt/base/size_limits.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/list_versions.h"
@@ -67,7 +66,6 @@ class ListUpdate {
 
   void remove_from(End end, uint64_t items) {
     if (items == 0) return;
-    delta_.parts.reserve(delta_.parts.size() + items);
     walk(key_, end, [&](const Item& item) {
       remove(item);
       return --items > 0;
@@ -76,7 +74,7 @@ class ListUpdate {
 
   // A clear would also remove the items of an expired life, whose TTL may have been extended elsewhere.
   void remove_all() {
-    if (key_.lifetimes().items_ended_at() != 0 && length() <= kRemovedRowsMax)
+    if (key_.lifetimes().items_ended_at() != 0 && length() <= kChangedMax)
       remove_from(End::left, length());
     else
       key_.clear_items(by_.dot, delta_);
@@ -114,13 +112,6 @@ Result<Mutation> write_list(Replica& replica, const Writing& by, const Write& wr
 Error too_many_items(const char* verb, size_t at_most) {
   return {Errc::too_large, "one command can " + std::string(verb) + " at most " + std::to_string(at_most) +
                                " items of a list, and nothing was done; " + verb + " them in several steps"};
-}
-
-Error too_many_removed(KeyView key) {
-  return {Errc::too_large,
-          "one update can remove at most " + std::to_string(kRemovedRowsMax) + " items of the list \"" +
-              printable_name(key.bytes()) +
-              "\", and nothing was done; give LREM a count, or send LTRIM outside a pipeline or transaction"};
 }
 
 // The items around the place of an insertion, the nearest first.
@@ -246,16 +237,27 @@ Result<Mutation> insert(Replica& replica, const Writing& by, End side, BytesView
   });
 }
 
-Result<Mutation> remove(Replica& replica, const Writing& by, End from, uint64_t wanted, BytesView value) {
+Result<Mutation> remove(Replica& replica, const Writing& by, End from, uint64_t wanted, BytesView value,
+                        std::optional<BytesView> cursor) {
+  constexpr size_t kExaminedInPortion = 1'024;
+  if (Status checked = check_position(Type::list, cursor.value_or("")); !checked) return checked.error();
   return write_list(replica, by, [&](ListUpdate& update) -> Result<Mutation> {
-    uint64_t removed = 0;
-    walk(update.key(), from, [&](const Item& item) {
-      if (item.value != value) return true;
-      update.remove(item);
-      return ++removed < wanted && removed <= kRemovedRowsMax;
-    });
-    if (removed > limit_of(SizeLimit::removed_rows, kRemovedRowsMax)) return too_many_removed(by.key);
-    return Mutation{.count = static_cast<int64_t>(removed)};
+    const size_t removed_max = std::min(replica.removal_limit(), kChangedMax);
+    uint64_t removed = 0, examined = 0;
+    Bytes next;
+    const auto visit = [&](const Item& item) {
+      if (item.value == value) {
+        update.remove(item);
+        if (++removed >= wanted || removed > removed_max) return false;
+      }
+      if (cursor && ++examined == kExaminedInPortion) next = subject_of(item.name);
+      return next.empty();
+    };
+    walk(update.key(), from, std::cref(visit), cursor.value_or(""));
+    if (removed > replica.removal_limit()) return needs_portions();
+    if (removed > limit_of(SizeLimit::changed_list_items, kChangedMax))
+      return too_many_items("remove", kChangedMax);
+    return Mutation{.count = static_cast<int64_t>(removed), .value = std::move(next)};
   });
 }
 
@@ -265,8 +267,10 @@ Result<Mutation> trim(Replica& replica, const Writing& by, const Range& kept) {
     const Span span = span_of(kept, length);
     if (span.size == 0) {
       if (length > 0) update.remove_all();
-    } else if (length - span.size > limit_of(SizeLimit::removed_rows, kRemovedRowsMax)) {
-      return too_many_removed(by.key);
+    } else if (length - span.size > replica.removal_limit()) {
+      return needs_portions();
+    } else if (length - span.size > limit_of(SizeLimit::changed_list_items, kChangedMax)) {
+      return too_many_items("remove", kChangedMax);
     } else {
       update.remove_from(End::left, span.first);
       update.remove_from(End::right, length - span.first - span.size);

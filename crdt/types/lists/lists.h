@@ -21,7 +21,7 @@ extern const PieceType& kPieces;
 
 enum class End : uint8_t { left, right };
 
-// The most items that one call pushes. Their update is made in one event.
+// The most items that one call pushes, or removes without returning them. Their update is made in one event.
 inline constexpr size_t kChangedMax = 300'000;
 // The most items that one call finds.
 inline constexpr size_t kItemsMax = 1U << 20;
@@ -87,7 +87,10 @@ Result<Mutation> set_with_context(Replica& replica, const Writing& by, BytesView
 // a key, or -1 without a pivot. Errc::too_large: no position is left between the two neighbours.
 Result<Mutation> insert(Replica& replica, const Writing& by, End side, BytesView pivot, BytesView value);
 // Removes the first `wanted` items that equal `value`. Mutation::count is their number.
-Result<Mutation> remove(Replica& replica, const Writing& by, End from, uint64_t wanted, BytesView value);
+// With a cursor, which is empty at first, the call examines one portion of the list. Mutation::value is then
+// the next cursor, or empty at the end.
+Result<Mutation> remove(Replica& replica, const Writing& by, End from, uint64_t wanted, BytesView value,
+                        std::optional<BytesView> cursor = std::nullopt);
 // Removes all items outside the range. Mutation::count is their number.
 Result<Mutation> trim(Replica& replica, const Writing& by, const Range& kept);
 

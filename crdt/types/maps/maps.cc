@@ -226,8 +226,8 @@ Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<Field
   const Result<std::vector<NamedField>> named = named_fields(values, tag);
   if (!named) return named.error();
   KeyState key(replica, name, KeyState::to_write);
-  if (Status checked = key.check_removable(); !checked) return checked.error();
-  Delta delta = key.remove_all(dot);
+  Delta delta = key.remove_value(dot);
+  if (!key.clear_within_limit(dot, delta)) return needs_portions();
   std::erase_if(delta.parts, [&](const Part& part) {
     return std::ranges::binary_search(*named, part.name, {}, &NamedField::name);
   });

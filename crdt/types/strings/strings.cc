@@ -232,8 +232,8 @@ Result<Mutation> set(Replica& replica, KeyView name, BytesView value, const Dot&
   if (Status checked = check_key(name); !checked) return checked.error();
   if (Status checked = check_value(value); !checked) return checked.error();
   KeyState key(replica, name, KeyState::to_write);
-  if (Status checked = key.check_removable(); !checked) return checked.error();
-  Delta delta = key.remove_all(dot);
+  Delta delta = key.remove_value(dot);
+  if (!key.clear_within_limit(dot, delta)) return needs_portions();
   insert_sorted(find_part(delta, string_row())->live, sibling(dot, hlc, value));
   replica.remember(std::move(key));
   return Mutation{std::move(delta), 1, {}};

@@ -36,6 +36,8 @@ constexpr const char* kReserveOnly =
 constexpr const char* kReplicasFull =
     "the key accepts only deletes now: too many of its replicas have a full disk; delete what is not needed, "
     "or give the disks more space";
+// This limits the rows of a single write that cannot run as a large removal.
+constexpr size_t kPartsMax = 300'000;
 constexpr size_t kUncommittedOfKeyMax = 16'384;
 
 bool follows_expiry(const crdt::Delta& delta) {
@@ -269,6 +271,16 @@ bool WritePath::try_plain_add(Write& write) {
   return true;
 }
 
+// A large removal runs on a draft, and therefore needs a quorum even if its write is weak.
+size_t WritePath::removal_limit(const Write& write) const {
+  const NodeState& node = term_.node;
+  if (info_of(write.request.op).site != OpSite::value || node.host.interpreter == nullptr ||
+      !node.compatibility.allows(Feature::packed_items) ||
+      (write.to.weak && (weak_.is_closed() || weak_.lacks_quorum_for(write.request))))
+    return SIZE_MAX;
+  return removal_limit_of(node.clears.merged_at_once_max);
+}
+
 // This is the general path. Returns false, and sends no answer, if the store has no room.
 bool WritePath::write_delta(Write& write) {
   const Request& request = write.request;
@@ -277,8 +289,15 @@ bool WritePath::write_delta(Write& write) {
     term_.replies.send(write.to, rejected(error));
     return true;
   };
+  const size_t limit = removal_limit(write);
+  partition.data().set_removal_limit(limit);
   auto mutation = execute_write(term_.node, partition, request, write.dot, write.stamp);
+  partition.data().set_removal_limit();
   if (term_.is_damaged()) return refuse({Errc::unavailable, kBeingRepaired});
+  if (!mutation && crdt::asks_for_portions(mutation.error())) {
+    hold_removal_(request, write.to, write.deadline);
+    return true;
+  }
   if (!mutation || !mutation->delta) {
     reads_.answer(request, write.to, write.deadline,
                   mutation ? response_of(request, *mutation) : rejected(mutation.error()));
@@ -288,6 +307,12 @@ bool WritePath::write_delta(Write& write) {
   if (term_.work.grant_observer != nullptr) grants.note_write(request, *mutation, write.stamp);
   give_deadline(partition.data(), request, write.stamp, *mutation);
   crdt::Delta& delta = mutation->update();
+  if (limit == SIZE_MAX && delta.rows() > kPartsMax)
+    return refuse(
+        {Errc::too_large,
+         "the write changes more than " + std::to_string(kPartsMax) + " rows of the key '" +
+             printable_name(request.key.bytes()) +
+             "', and nothing was done; DEL has no such limit if a quorum is up and all nodes are upgraded"});
   // An election recognizes rivals by their contexts (rule 12), which an increment would otherwise lack.
   if (is_guarded(request) && delta.contexts.empty()) delta.contexts.push_back(partition.data().clock());
   const auto bytes = encode(delta);
@@ -378,6 +403,11 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   term_.work.counted.conflicts_dropped += crdt::bound_journal(partition.data(), delta);
   if (node.topology.placement.by_slots) add_clock(delta, partition.data().clock());
   Bytes bytes = crdt::encode(delta, node.compatibility.dot_form());
+  if (bytes.size() > limit_of(SizeLimit::update_bytes, crdt::kDeltaBytesMax))
+    if (const size_t dropped = crdt::drop_surplus_records(delta); dropped > 0) {
+      term_.work.counted.conflicts_dropped += dropped;
+      bytes = crdt::encode(delta, node.compatibility.dot_form());
+    }
   delta.packed.clear();  // The merge reads these items from the bytes.
   if (bytes.size() > limit_of(SizeLimit::update_bytes, crdt::kDeltaBytesMax))
     return {Errc::too_large,

@@ -2,6 +2,7 @@
 // Turns the writes of this region's clients into updates, and hands them to the Committer (rule 10 of
 // docs/internals/replication.md). A write arrives here when it no longer has to wait in its key's queue.
 
+#include <functional>
 #include <span>
 
 #include "crdt/replica/idle_timers.h"
@@ -14,8 +15,17 @@ class GrantList;
 
 class WritePath {
  public:
-  WritePath(Term& term, Committer& committer, PendingAnswers& answers, WeakWrites& weak, ReadPath& reads)
-      : term_(term), committer_(committer), answers_(answers), weak_(weak), reads_(reads) {}
+  // This function takes over a write that removes too many items for one event (rule 90).
+  using HoldRemoval = std::function<void(const Request& write, const ReplyTo& to, Instant deadline)>;
+
+  WritePath(Term& term, Committer& committer, PendingAnswers& answers, WeakWrites& weak, ReadPath& reads,
+            HoldRemoval hold_removal)
+      : term_(term),
+        committer_(committer),
+        answers_(answers),
+        weak_(weak),
+        reads_(reads),
+        hold_removal_(std::move(hold_removal)) {}
 
   // Executes and answers a single write. Batched writes, scripts and transactions use commit_draft() instead.
   void write(const Request& request, const ReplyTo& from, Instant deadline);
@@ -58,6 +68,7 @@ class WritePath {
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);
   bool try_plain_set(Write& write);
   bool try_plain_add(Write& write);
+  size_t removal_limit(const Write& write) const;
   bool write_delta(Write& write);
   Merged commit(Write& write, const Update& update, Response&& response);
 
@@ -66,6 +77,7 @@ class WritePath {
   PendingAnswers& answers_;
   WeakWrites& weak_;
   ReadPath& reads_;
+  const HoldRemoval hold_removal_;
   crdt::IdleTimers idle_timers_;
 };
 

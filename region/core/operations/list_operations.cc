@@ -128,18 +128,19 @@ Result<crdt::Mutation> insert_item(crdt::Replica& data, const Request& request, 
 Result<crdt::Mutation> remove_equal_items(crdt::Replica& data, const Request& request, const Dot& dot,
                                           crdt::Hlc stamp) {
   const int64_t limit = arg::RemovalLimit::of(request);
+  const auto cursor = request.args.empty() ? std::nullopt : std::optional<BytesView>(request.args.front());
   Result<crdt::Mutation> out = crdt::lists::remove(data, {request.key, dot, stamp}, right_if(limit < 0),
-                                                   all_if_zero(limit), request.value);
-  if (!out || limit != 0 || !crdt::may_hide_extended(data)) return out;
+                                                   all_if_zero(limit), request.value, cursor);
+  if (!out || limit != 0 || !out->value.empty() || !crdt::may_hide_extended(data)) return out;
   const crdt::KeyRows key(data, request.key);
   std::vector<crdt::RowName> equal;
   key.walk_stored(crdt::RowTag::item, [&](BytesView row_key, BytesView row) {
     if (const auto item = crdt::winner_in(row); item && item->value == request.value)
       equal.push_back(crdt::name_in(row_key));
-    return equal.size() <= crdt::kRemovedRowsMax;
+    return equal.size() <= crdt::lists::kChangedMax;
   });
-  if (equal.size() > crdt::kRemovedRowsMax)
-    return {Errc::too_large, "the list stores more than " + std::to_string(crdt::kRemovedRowsMax) +
+  if (equal.size() > crdt::lists::kChangedMax)
+    return {Errc::too_large, "the list stores more than " + std::to_string(crdt::lists::kChangedMax) +
                                  " such items, including expired ones, and nothing was done; give LREM a "
                                  "count, or delete the key"};
   crdt::discard_expired(key, equal, dot, *out);
@@ -154,8 +155,10 @@ Result<crdt::Mutation> trim_items(crdt::Replica& data, const Request& request, c
   if (!out || !data.dated() || !is_always_empty(kept->first, kept->last)) return out;
   // Such a range would also remove the expired items if another region has extended their TTL.
   if (!out->delta) return delete_expired(data, request.key, crdt::Type::list, dot, stamp);
-  if (crdt::find_part(out->update(), crdt::header_row()) == nullptr)
-    out->delta = data.del(request.key, dot, stamp)->delta;
+  if (crdt::find_part(out->update(), crdt::header_row()) != nullptr) return out;
+  Result<crdt::Mutation> deleted = data.del(request.key, dot, stamp);
+  if (!deleted) return deleted;
+  out->delta = std::move(deleted->delta);
   return out;
 }
 

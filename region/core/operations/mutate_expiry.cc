@@ -210,6 +210,14 @@ bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
          std::ranges::any_of(key.lifetimes().timers(), has_passed);
 }
 
+bool may_spare_expired(const crdt::Replica& data, const Request& request) {
+  const bool has_read = has_trait(request.op, op_table::kReadsFirst) && !removes(request) &&
+                        !has_trait(request.op, op_table::kChangesTtl);
+  return data.dated() &&
+         (has_read || request.condition == Condition::absent ||
+          (arg::SparesExpired::of(request) && request.op != Op::del) || stores_beside_expired(data, request));
+}
+
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation) {
   crdt::mark_if_emptied(data, mutation.update());
   if (!data.dated() && !request.expiry.gives_deadline()) {

@@ -16,5 +16,7 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
 uint64_t expiry_time_of(const Expiry& expiry, crdt::Hlc stamp, crdt::Lead lead);
 // Returns whether the conditions of an `expire` allow it to replace the expiry time `before` by `after`.
 bool may_change_ttl(const Request& request, uint64_t before, uint64_t after);
+// Returns whether give_deadline() may leave expired values of the key that the write replaces.
+bool may_spare_expired(const crdt::Replica& data, const Request& request);
 
 }  // namespace atolldb::region

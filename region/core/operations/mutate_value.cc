@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "crdt/base/printable.h"
-#include "crdt/base/size_limits.h"
 #include "crdt/replica/key_state.h"
 #include "crdt/rows/totals.h"
 #include "crdt/types/sets/sets.h"
@@ -35,12 +34,6 @@ Result<crdt::Mutation> delete_expired(crdt::Replica& data, KeyView key, crdt::Ty
   return data.del(key, dot, stamp);
 }
 
-bool clears_type(const Request& write, crdt::Type type) {
-  return std::ranges::none_of(kCountsOfTypes, [&](const auto& one) {
-    return arg::OnlyTypeOf::of(write) == one.first && one.second != type;
-  });
-}
-
 Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
   if (Status checked = crdt::check_key(request.key); !checked) return checked.error();
@@ -51,19 +44,6 @@ Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, c
     return delete_expired(data, request.key, type, dot, stamp);
   }
   return data.del(request.key, dot, stamp);
-}
-
-Result<crdt::Mutation> remove_some_counters(crdt::Replica& data, const Request& request, const Dot& dot,
-                                            crdt::Hlc) {
-  constexpr size_t kCountersOfStep = 10'000;
-  if (Status checked = crdt::check_key(request.key); !checked) return checked.error();
-  const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
-  const size_t wanted = limit_of(SizeLimit::removed_rows, kCountersOfStep);
-  crdt::Mutation out{.delta = key.remove_counters(crdt::RowTag::field, wanted, dot)};
-  if (!out.delta) out.delta = key.remove_counters(crdt::RowTag::scored, wanted, dot);
-  out.count = out.delta ? static_cast<int64_t>(wanted) : 0;
-  out.found = key.type() != crdt::Type::none;
-  return out;
 }
 
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,

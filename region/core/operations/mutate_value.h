@@ -1,6 +1,8 @@
 #pragma once
 // Turns a write of one key's value into an update, and the update's result into a response.
 
+#include <algorithm>
+
 #include "crdt/base/decimal.h"
 #include "crdt/replica/replica.h"
 #include "region/request/request.h"
@@ -33,7 +35,7 @@ bool needs_ordered_types(const crdt::Delta& delta);
 // Returns whether the write makes the transactions fail that watch its key.
 bool ends_watches(const Request& request, const crdt::Mutation& mutation);
 
-// Returns false if the write is a delete that is restricted to another type.
-bool clears_type(const Request& write, crdt::Type type);
+// Returns the crdt::Replica::removal_limit() of a single write.
+constexpr size_t removal_limit_of(size_t packed_from) { return std::max<size_t>(packed_from, 1'024); }
 
 }  // namespace atolldb::region

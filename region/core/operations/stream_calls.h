@@ -125,6 +125,9 @@ using Written = Result<crdt::Mutation>;
 Written write_stream(const Writing& by, const Arguments& args,
                      const std::function<Written(StreamUpdate&)>& write);
 
+// Returns the XTRIM with the exact threshold of a valid XADD.
+Request trim_before(const Request& addition);
+
 // Takes the id behind which XREAD or XREADGROUP reads. Returns nothing for `$` and `>`.
 std::optional<Id> take_read_position(Arguments& args, bool of_group);
 

@@ -73,20 +73,23 @@ AddOptions take_add_options(Arguments& args, bool adds) {
   return options;
 }
 
-Error too_long_for_addition() {
+uint64_t exact_trim_max(const crdt::Replica& data) {
+  return std::min(data.removal_limit(), limit_of(SizeLimit::stream_entries, kExactTrimMax));
+}
+
+Error too_long_for_addition(const crdt::Replica& data) {
+  if (data.removal_limit() == exact_trim_max(data)) return crdt::needs_portions();
   return {Errc::too_large,
           "this XADD would remove more than " + std::to_string(kExactTrimMax) +
               " entries, and nothing was done; shorten the stream with XTRIM first, or trim with ~"};
 }
 
-// XADD is one request, so that a pipeline of additions needs no round trip for each. Its exact trim therefore
-// cannot continue in later steps, as XTRIM does.
-Status trim_after_addition(StreamUpdate& stream, Trim trim) {
-  if (!trim.is_approximate) trim.limit = kExactTrimMax + 1;
-  const bool is_too_long =
-      !trim.is_approximate && trim.max_length && stream.length() >= *trim.max_length + kExactTrimMax;
-  if (!is_too_long && stream.trim(trim) <= limit_of(SizeLimit::stream_entries, kExactTrimMax)) return ok();
-  return too_long_for_addition();
+// Returns false if an exact trim has to remove more than `entries_max` entries.
+bool trim_after_addition(StreamUpdate& stream, Trim trim, uint64_t entries_max) {
+  if (!trim.is_approximate) trim.limit = entries_max + 1;
+  if (!trim.is_approximate && trim.max_length && stream.length() >= *trim.max_length + entries_max)
+    return false;
+  return stream.trim(trim) <= entries_max || trim.is_approximate;
 }
 
 // Returns the ids that the trim removes however long the stream is.
@@ -298,15 +301,25 @@ Result<crdt::Mutation> add_entry(crdt::Replica& data, const Request& request, co
     if (!stream.exists() && !options.may_create) return crdt::Mutation{};
     const auto id = stream.add(options.id, stream_calls::pack_fields(args.rest()));
     if (!id) return id.error();
-    const Status trimmed = stream_calls::trim_after_addition(stream, options.trim);
-    if (!trimmed) return trimmed.error();
+    if (!stream_calls::trim_after_addition(stream, options.trim, stream_calls::exact_trim_max(data)))
+      return stream_calls::too_long_for_addition(data);
     return crdt::Mutation{.value = text_of(*id), .found = true};
   });
   if (out && crdt::may_hide_extended(data) &&
       !stream_calls::discard_expired_entries(by, stream_calls::always_trimmed(options.trim),
-                                             stream_calls::kExactTrimMax, *out))
-    return stream_calls::too_long_for_addition();
+                                             stream_calls::exact_trim_max(data), *out))
+    return stream_calls::too_long_for_addition(data);
   return out;
+}
+
+Request stream_calls::trim_before(const Request& addition) {
+  Arguments args(addition);
+  const Trim trim = take_add_options(args, true).trim;
+  Request request{.op = Op::xtrim, .key = addition.key};
+  request.args.emplace_back(trim.max_length ? "maxlen" : "minid");
+  request.args.push_back(trim.max_length ? std::to_string(*trim.max_length)
+                                         : text_of(trim.min_id.value_or(Id{})));
+  return request;
 }
 
 Result<crdt::Mutation> trim_entries(crdt::Replica& data, const Request& request, const Dot& dot,

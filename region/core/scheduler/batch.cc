@@ -30,6 +30,7 @@ constexpr size_t kSharedUpdateBytesMax = 4U << 20;
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
 // A transaction stores a large result, and builds its update, in portions of this many rows.
 constexpr size_t kRowsOfPortion = 1'024;
+constexpr size_t kRemovedAtOnceMin = 64;  // This applies to transactions on nodes with tiny steps.
 constexpr size_t kRowsOfLongTransaction = 100'000;
 constexpr size_t kRowsOfSmallKey = 2;  // So many rows of each further key are built with the key's write.
 
@@ -68,6 +69,7 @@ Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& s
   if (!script_ && !is_under_way_) draft_.begin_program();
   if (is_transaction(request.op)) return run_transaction(request, seed, steps_left);
   if (runs_script(request.op)) return run_script(request, seed, steps_left);
+  if (removal_) return run_removal(steps_left);
   ++ended_;
   if (has_trait(request.op, op_table::kOnStringBytes)) return run_on_string_bytes(request);
   return reads_key(request.op) ? run_read(request) : run_write(request);
@@ -102,8 +104,9 @@ Batch::Ran Batch::run_write(const Request& write) {
   // The update needs a context (rule 12), which an increment would lack without a draft.
   if (!has_trait(write.op, op_table::kBatched | op_table::kSetsItems)) key->end_direct_access();
   weight_ += items_searched_by(write, *key) / kReadsOfBatchedRow;
-  auto mutation = key->prepare(write);
+  auto mutation = key->prepare(write, removal_limit_of(key->origin().packed_from));
   if (!mutation) {
+    if (crdt::asks_for_portions(mutation.error())) return {Progress::large};
     // A pop that is too large has already read the maximum amount of data, so the batch counts as full.
     if (mutation.error().code == Errc::too_large) weight_ += kBatchWeightMax;
     return {Progress::ended, rejected(mutation.error())};
@@ -116,11 +119,26 @@ Batch::Ran Batch::run_write(const Request& write) {
   return {Progress::ended, response_of(write, *mutation), wrote};
 }
 
+// No further request joins the update, because no steps are left.
+Result<Batch::Ran> Batch::run_removal(uint64_t& steps_left) {
+  draft_.set_meter(this);
+  while (!response_ && !removal_->fills_update(draft_)) {
+    if (steps_left == 0) return Ran{Progress::paused};
+    Result<std::optional<Response>> advanced = removal_->advance(draft_);
+    if (!advanced) return advanced.error();
+    response_ = std::move(*advanced);
+    steps_left -= std::min(steps_left, kStepsOfRequest + std::exchange(steps_, 0));
+  }
+  if (prepare_update(steps_left) == Progress::paused) return Ran{Progress::paused};
+  steps_left = 0;
+  return response_ ? Ran{Progress::ended, std::move(*response_), draft_.has_writes()} : Ran{Progress::filled};
+}
+
 // -- Scripts
 
 Batch::Ran Batch::run_script(const Request& script, uint64_t seed, uint64_t& steps_left) {
   const bool is_first = ended_ == 0;
-  std::optional<Response> response = std::exchange(script_response_, std::nullopt);
+  std::optional<Response> response = std::exchange(response_, std::nullopt);
   if (is_first && !response && !script_) draft_.expect_releases();
   if (!response) response = resume_script(script, seed, steps_left);
   if (draft_.is_blocked()) {
@@ -132,7 +150,7 @@ Batch::Ran Batch::run_script(const Request& script, uint64_t seed, uint64_t& ste
     return {is_first ? Progress::paused : Progress::deferred};
   }
   if (is_first && prepare_update(steps_left) == Progress::paused) {
-    script_response_ = std::move(response);
+    response_ = std::move(response);
     return {Progress::paused};
   }
   ++ended_;
@@ -173,6 +191,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
     has_ended ? draft_.release() : draft_.roll_back();
     steps_left -= std::min(steps_left, std::exchange(steps_, 0));
     is_under_way_ = false;
+    removal_.reset();
     replaced_ = 0;
     replaced_count_ = 0;
   }
@@ -231,7 +250,11 @@ Status Batch::check_size(KeyView key) const {
   if (draft_.further_bytes() > limit_of(SizeLimit::draft_bytes, ScriptBudget::kMemoryBytesMax))
     return refuse("writes", ScriptBudget::kMemoryBytesMax, " bytes");
   const size_t rows_max = limit_of(SizeLimit::draft_rows, LargeUpdates::kRowsMax);
-  if (draft_.rows_changed() > rows_max + cleared_rows_ || cleared_rows_ > rows_max)
+  if (cleared_rows_ > rows_max)
+    return {Errc::too_large, "the transaction deletes more than " + std::to_string(LargeUpdates::kRowsMax) +
+                                 " counters, and nothing was done; send DEL for the key '" +
+                                 printable_name(key.bytes()) + "' alone"};
+  if (draft_.rows_changed() > rows_max + cleared_rows_)
     return refuse("changes", LargeUpdates::kRowsMax, " members or fields");
   return ok();
 }
@@ -244,27 +267,43 @@ Status Batch::perform(const Request& request, uint64_t& steps_left) {
     return ok();
   }
   if (replaced_ > 0) return store_portion(request);
-  const bool replaces = request.op == Op::sreplace || request.op == Op::zreplace;
-  KeyDraft* key =
-      (replaces || request.op == Op::del) && !has_condition(request) ? draft_.use(request.key) : nullptr;
-  if (key == nullptr) {
-    commands_->answer(draft_.perform(request));
-    return ok();
-  }
-  const size_t rows_before = key->rows_changed();
-  const KeyDraft::Clearing clearing = key->prepare_clear(request, kRowsOfPortion);
-  cleared_rows_ += std::max(key->rows_changed(), rows_before) - rows_before;
-  if (clearing == KeyDraft::Clearing::more) return ok();
   // A STORE onto its own source is not split if the key has expired values. The first portion would remove
   // the expired values of the members that later portions store.
+  const bool replaces = request.op == Op::sreplace || request.op == Op::zreplace;
   const size_t members = replaces ? request.args.size() / (request.op == Op::zreplace ? 2 : 1) : 0;
-  if (members > kRowsOfPortion && members <= kElementsMax && !stores_beside_expired(key->data(), request))
-    return store_portion(request);
-  Response response = draft_.perform(request);
-  if (clearing == KeyDraft::Clearing::done && response.outcome != Outcome::done)
-    return error_with_cause(response);
-  commands_->answer(std::move(response));
+  if (members > kRowsOfPortion && members <= kElementsMax && !has_condition(request)) {
+    if (KeyDraft* key = removal_ ? nullptr : draft_.use(request.key))
+      stores_portions_ = !stores_beside_expired(key->data(), request);
+    if (stores_portions_ && !draft_.is_blocked()) return store_portion(request);
+  }
+  if (!removal_) {
+    Response response = draft_.perform(request, removal_limit());
+    if (response.outcome != Outcome::done && crdt::asks_for_portions(response.code, response.message))
+      return begin_removal(request);
+    commands_->answer(std::move(response));
+    return ok();
+  }
+  Result<std::optional<Response>> advanced = advance_removal();
+  if (!advanced) return advanced.error();
+  if (std::optional<Response>& response = *advanced) commands_->answer(std::move(*response));
   return ok();
+}
+
+size_t Batch::removal_limit() const { return std::max(draft_.origin().packed_from, kRemovedAtOnceMin); }
+
+// The sender repeats a refused bundle in halves (rule 50). Once the write is alone, it has no size limit.
+Status Batch::begin_removal(const Request& write) {
+  if (commands_->is_independent()) return crdt::needs_portions();
+  removal_ = std::make_unique<LargeRemoval>(write);
+  return ok();
+}
+
+Result<std::optional<Response>> Batch::advance_removal() {
+  const size_t rows_before = draft_.rows_changed();
+  Result<std::optional<Response>> advanced = removal_->advance(draft_);
+  if (removal_->is_clear()) cleared_rows_ += std::max(draft_.rows_changed(), rows_before) - rows_before;
+  if (!advanced || *advanced) removal_.reset();
+  return advanced;
 }
 
 Status Batch::store_portion(const Request& request) {
@@ -272,8 +311,19 @@ Status Batch::store_portion(const Request& request) {
   const auto args =
       std::span(request.args).subspan(replaced_, std::min(each * kRowsOfPortion, size - replaced_));
   const Op adds = request.op == Op::zreplace ? Op::zadd : Op::sadd;
-  Response response = draft_.perform(
-      {.op = replaced_ == 0 ? request.op : adds, .key = request.key, .args = {args.begin(), args.end()}});
+  Response response;
+  if (removal_) {
+    Result<std::optional<Response>> advanced = advance_removal();
+    if (!advanced) return advanced.error();
+    std::optional<Response>& last = *advanced;
+    if (!last) return ok();
+    response = std::move(*last);
+  } else {
+    const Request portion{
+        .op = replaced_ == 0 ? request.op : adds, .key = request.key, .args = {args.begin(), args.end()}};
+    response = draft_.perform(portion, removal_limit());
+    if (crdt::asks_for_portions(response.code, response.message)) return begin_removal(portion);
+  }
   if (response.outcome != Outcome::done) return error_with_cause(response);
   replaced_count_ += response.number;
   replaced_ += args.size();

@@ -8,12 +8,13 @@
 // Invariants:
 // - A request that fails or is deferred leaves no trace in the draft, unless it is the batch's first request.
 //   If the first request has an error or is blocked, the batch must be dropped.
-// - Only the first request can pause, and only if it is a script or transaction.
+// - Only the first request can pause, and only if it is a script, a transaction or a large removal.
 
 #include <memory>
 #include <optional>
 
 #include "region/core/scheduler/group_draft.h"
+#include "region/core/scheduler/large_removal.h"
 #include "region/core/scheduler/script_run.h"
 
 namespace atolldb::region {
@@ -27,6 +28,8 @@ class Batch final : KeyDraft::Meter {
     paused,    // The request has used up its steps. The next call of run() must pass the same request.
     deferred,  // The request cannot share this update, and has to begin the next batch.
     blocked,   // The request has met a busy key, and has to start again when that key is free.
+    large,     // The write has done nothing, and has to begin a batch with set_removal().
+    filled,    // The removal has filled this update, and has to continue in the next batch.
   };
   struct Ran {
     Progress progress = Progress::ended;
@@ -42,6 +45,9 @@ class Batch final : KeyDraft::Meter {
   // Runs or resumes a request. A script or transaction subtracts its work from `steps_left`.
   // If a transaction is sent in parts and stays open, the next request must be its next part.
   Result<Ran> run(const Request& request, uint64_t seed, uint64_t& steps_left);
+  // Makes the removal the only request of this new batch.
+  void set_removal(const LargeRemoval& removal) { removal_ = std::make_unique<LargeRemoval>(removal); }
+  const LargeRemoval& removal() const { return *removal_; }
   bool is_full() const;
   // Returns whether transactions have read or written more rows than their timeout allows for.
   bool is_long() const;
@@ -60,11 +66,15 @@ class Batch final : KeyDraft::Meter {
   Ran run_read(const Request& read);
   Ran run_on_string_bytes(const Request& request);
   Ran run_write(const Request& write);
+  Result<Ran> run_removal(uint64_t& steps_left);
   Ran run_script(const Request& script, uint64_t seed, uint64_t& steps_left);
   std::optional<Response> resume_script(const Request& script, uint64_t seed, uint64_t& steps_left);
   Result<Ran> run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left);
   Result<Progress> run_commands(const Request& transaction, uint64_t& steps_left);
   Status perform(const Request& request, uint64_t& steps_left);
+  size_t removal_limit() const;
+  Status begin_removal(const Request& write);
+  Result<std::optional<Response>> advance_removal();
   Status store_portion(const Request& request);
   Status check_size(KeyView key) const;
   Progress prepare_update(uint64_t& steps_left);
@@ -75,7 +85,8 @@ class Batch final : KeyDraft::Meter {
   size_t ended_ = 0;   // the number of requests that have ended
   size_t weight_ = 0;  // the work of those requests, measured in written rows
   std::unique_ptr<ScriptRun> script_;
-  std::optional<Response> script_response_;  // The response waits here while a large update is being built.
+  std::unique_ptr<LargeRemoval> removal_;
+  std::optional<Response> response_;  // The response waits here while a large update is being built.
 
   // The remaining fields describe the present transaction.
   std::unique_ptr<TransactionCommands> commands_;
@@ -87,6 +98,7 @@ class Batch final : KeyDraft::Meter {
   // so far, and the members that those arguments have added.
   size_t replaced_ = 0;
   int64_t replaced_count_ = 0;
+  bool stores_portions_ = false;
   size_t metered_rows_ = 0;
   size_t cleared_rows_ = 0;  // The draft has changed so many rows only to clear counters.
 };

@@ -113,7 +113,7 @@ std::optional<Request> GroupDraft::as_whole_list(const Request& write) const {
   return whole;
 }
 
-Response GroupDraft::perform(const Request& request) {
+Response GroupDraft::perform(const Request& request, size_t removal_limit) {
   if (gate_ != nullptr) gate_->note(request);
   if (request.op == Op::keys) {
     if (effects_ != nullptr) *effects_ |= kListedKeys;
@@ -122,11 +122,18 @@ Response GroupDraft::perform(const Request& request) {
   KeyDraft* draft = use(request.key);
   if (draft == nullptr) return rejected(Errc::busy, {});
   const std::optional<Request> whole = as_whole_list(request);
-  Response response = draft->perform(whole ? *whole : request, collects_grants_ ? &grants_ : nullptr);
+  Response response =
+      draft->perform(whole ? *whole : request, collects_grants_ ? &grants_ : nullptr, removal_limit);
   if (collects_grants_ && reads_key(request.op)) grants_.note_read(request, response);
   reads_key(request.op) ? account(*latest_) : note_write(request);
   note_effects(request, response);
   return response;
+}
+
+bool GroupDraft::prepare_clear(crdt::ClearProgress& progress, size_t rows_max) {
+  const bool has_ended = latest_->draft->prepare_clear(progress, rows_max);
+  account(*latest_);
+  return has_ended;
 }
 
 void GroupDraft::add_effects(const Request& request, const Response& response) {

@@ -44,6 +44,7 @@ class GroupDraft {
   GroupDraft& operator=(const GroupDraft&) = delete;
 
   crdt::Hlc stamp() const { return setting_.stamp; }
+  const crdt::Origin& origin() const { return setting_.origin; }
   uint64_t real_time() const { return stored_.lead().to_real(stamp().wall_ms()); }
   // Sets the time and the dots for keys that are first used after a pause, and may have been written in it.
   void advance(const KeyDraft::Setting& setting);
@@ -74,7 +75,9 @@ class GroupDraft {
   GrantList& grants() { return grants_; }
 
   // The response is meaningless if is_blocked().
-  Response perform(const Request& request);
+  Response perform(const Request& request, size_t removal_limit = SIZE_MAX);
+  // Calls KeyDraft::prepare_clear() for the key of the latest use().
+  bool prepare_clear(crdt::ClearProgress& progress, size_t rows_max);
   // Returns the key's draft for one request, or nullptr if the key is busy. Writes go through apply().
   KeyDraft* use(KeyView key);
   // Requires: the write is on the key of the latest use().

@@ -122,7 +122,7 @@ size_t KeyDraft::value_bytes() const {
 
 // A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
 // final dots yet, so siblings cannot be read after a write.
-Response KeyDraft::perform(const Request& request, GrantList* grants) {
+Response KeyDraft::perform(const Request& request, GrantList* grants, size_t removal_limit) {
   if (choose_buffer(request)) return perform_on_buffer(request);
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
@@ -132,7 +132,7 @@ Response KeyDraft::perform(const Request& request, GrantList* grants) {
     if (&shown == &stored_) count_results(response.value.size(), response.values);
     return response;
   }
-  auto mutation = prepare(request);
+  auto mutation = prepare(request, removal_limit);
   if (!mutation) return rejected(mutation.error());
   if (grants != nullptr) grants->note_write(request, *mutation, stamp());
   apply(request, *mutation);
@@ -213,30 +213,23 @@ std::optional<crdt::Mutation> KeyDraft::prepare_beside(const Request& write) {
   return std::move(*mutation);
 }
 
-Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
+Result<crdt::Mutation> KeyDraft::prepare(const Request& write, size_t removal_limit) {
   if (std::optional<crdt::Mutation> beside = prepare_beside(write)) return std::move(*beside);
   crdt::Replica& shown = data();
   shown.set_origin(setting_.origin);
   const bool is_faulty = canary("batch_on_stored_rows") && setting_.direct != nullptr && removes(write);
-  return mutate_value(is_faulty ? *setting_.direct : shown, write,
-                      &shown == &stored_ ? setting_.first_dot : rows().next_dot(), setting_.stamp);
+  shown.set_removal_limit(removal_limit);
+  Result<crdt::Mutation> mutation =
+      mutate_value(is_faulty ? *setting_.direct : shown, write,
+                   &shown == &stored_ ? setting_.first_dot : rows().next_dot(), setting_.stamp);
+  shown.set_removal_limit();
+  return mutation;
 }
 
-KeyDraft::Clearing KeyDraft::prepare_clear(const Request& write, size_t rows_max) {
-  if (setting_.origin.packed_from == SIZE_MAX || !crdt::check_key(key_)) return Clearing::unneeded;
-  Layer& top = *layers_.back();
-  if (!top.cleared) {
-    const auto tag = crdt::large_collection_of(stored_, key_, setting_.origin.packed_from);
-    if (!tag || !clears_type(write, type_of(*tag)) || data().type(key_) != type_of(*tag) ||
-        stores_beside_expired(data(), write))
-      return Clearing::unneeded;
-    top.cleared = tag;
-  }
+bool KeyDraft::prepare_clear(crdt::ClearProgress& progress, size_t rows_max) {
   rows().data().set_origin(setting_.origin);
-  top.has_writes = true;
-  if (!rows().prepare_clear(*top.cleared, rows_max)) return Clearing::more;
-  top.cleared.reset();
-  return Clearing::done;
+  layers_.back()->has_writes = true;
+  return rows().prepare_clear(progress, rows_max);
 }
 
 void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {

@@ -52,17 +52,16 @@ class KeyDraft {
   // Returns a view of the replica that includes the draft's writes so far.
   crdt::Replica& data();
 
-  // If `grants` is given, it sees the result of a write.
-  Response perform(const Request& request, GrantList* grants = nullptr);
+  // If `grants` is given, it sees the result of a write. See also crdt::Replica::removal_limit().
+  Response perform(const Request& request, GrantList* grants = nullptr, size_t removal_limit = SIZE_MAX);
   // These are the two halves of perform() for a write. prepare() changes nothing. The draft must not be read
   // between the two calls.
-  Result<crdt::Mutation> prepare(const Request& write);
+  Result<crdt::Mutation> prepare(const Request& write, size_t removal_limit = SIZE_MAX);
   void apply(const Request& write, crdt::Mutation& mutation);
 
-  // Prepares a write that clears a large collection, `rows_max` items at a time. After `more`, the caller
-  // must call this again. After `done`, the write must follow and succeed, or the caller has to roll back.
-  enum class Clearing : uint8_t { unneeded, more, done };
-  Clearing prepare_clear(const Request& write, size_t rows_max);
+  // Prepares a write that clears a large key, `rows_max` items at a time, and returns true at the end. The
+  // write must then follow and succeed, or the caller has to roll back.
+  bool prepare_clear(crdt::ClearProgress& progress, size_t rows_max);
 
   // Returns whether perform() runs the request on the string buffer, which is cheaper than its two halves. It
   // may load the buffer to find that out.
@@ -129,7 +128,6 @@ class KeyDraft {
     bool only_sets_items = false;
     std::list<Request> writes;  // kept only if release() or roll_back() may have to repeat them
     Siblings siblings = Siblings::unwritten;
-    std::optional<crdt::RowTag> cleared;  // prepare_clear() has begun with this collection.
     bool has_writes = false;
     bool has_changes = false;
     bool has_borrowed =

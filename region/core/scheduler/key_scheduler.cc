@@ -130,7 +130,7 @@ void KeyScheduler::expire(Errc code, const char* why, Instant due) {
 void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   KeyWaits::Waiter* first = waits_.next_ready(key);
   if (first == nullptr ||
-      !(runs_on_draft(first->request.op) ||
+      !(runs_on_draft(first->request.op) || first->removal ||
         (is_guarded(first->request) && waits_.may_join_guarded(*first))) ||
       (runs_script(first->request.op) && !has_turn))
     return waits_.end_turn(key);
@@ -149,13 +149,19 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return waits_.end_turn(key);
   }
   if (wait_in_line(key, *open)) return;
-  if (!value_or_source(first->request).empty() && !try_grow(open)) return pause(key, *first);
+  if ((first->removal || !value_or_source(first->request).empty()) && !try_grow(open))
+    return pause(key, *first);
   const bool may_leave_queue = snapshot_reads_.takes(first->request);
   uint64_t steps_left = runs_script(first->request.op)
                             ? ScriptTurns::steps_of_turn(term_.node.clears.at_once_max, open != paused)
                             : steps_of_turn(term_.node, may_leave_queue || open == paused);
   auto ran = run_request(*open, *first, steps_left);
   if (!ran) return fail_first(key, ran.error());
+  if (ran->progress == Batch::Progress::large) {
+    first->removal = std::make_shared<RemovalState>();
+    waits_.undo(*first);
+    return waits_.pause(key);
+  }
   // A draft whose time stands still may just have met a key that has expired in an earlier pause.
   if (open->expires_ms && has_whole_group(*first)) open->note_expiry(*first);
   if (ran->progress == Batch::Progress::blocked || (has_whole_group(*first) && open->has_expired()) ||
@@ -171,6 +177,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     snapshot_reads_.add(waits_.take_first(key));
     return waits_.end_turn(key);
   }
+  if (ran->progress == Batch::Progress::filled) return submit_portions(key, *first);
   open->place.reset();
   if (arg::IsDryRun::of(first->request)) return end_dry_run(key, batch.draft());
   std::vector<Finished> finished;
@@ -235,7 +242,7 @@ void KeyScheduler::add_followers(const Key& key, KeyBatch& open, std::vector<Fin
     if (has_group && !other) return;
     const Key& queue = other ? *other : key;
     KeyWaits::Waiter* next = waits_.next_ready(queue);
-    if (next == nullptr || next->batch || !may_follow(finished, *next, open)) continue;
+    if (next == nullptr || next->batch || next->removal || !may_follow(finished, *next, open)) continue;
     auto ran = run_request(open, *next, steps_left);
     has_joined = ran && ran->progress == Batch::Progress::ended;
     if (has_joined)
@@ -258,6 +265,7 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
   const uint64_t passed = batch.draft().passed();
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot(), std::move(guarded));
   term_.partition.data().note_passed(passed);
+  if (update && first.removal) follow_portions(first, *update);
   for (Finished& one : finished)
     if (update && arg::WantsContext::of(one.waiter.request))
       add_written_context(one.waiter.request, update->dot(), one.response);
@@ -305,11 +313,12 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   term_.raise_to_seen(request);
   KeyDraft::Setting setting{term_.next_dot(), term_.next_stamp(), term_.node.compatibility.dot_sharing()};
   setting.origin = origin_of(term_.node);
-  if (!is_batched(request.op)) setting.first_dot.counter += kProvisionalAhead;
-  if (has_trait(request.op, op_table::kBatched | op_table::kSetsItems))
+  if (!is_batched(request.op) || first.removal) setting.first_dot.counter += kProvisionalAhead;
+  if (has_trait(request.op, op_table::kBatched | op_table::kSetsItems) && !first.removal)
     setting.direct = &term_.partition.data();
+  const bool is_current = first.batch && !first.batch->is_outdated();
   if (KeyBatch* open = first.batch.get()) {
-    if (!open->is_outdated()) {
+    if (is_current && !(first.removal && first.removal->is_between_updates)) {
       // Nothing is written while a draft has its whole group, so the draft's time can stand still.
       if (uses_group(request) && !has_whole_group(first)) open->batch.draft().advance(setting);
       term_.partition.data().set_time(open->batch.draft().stamp().wall_ms());
@@ -319,6 +328,7 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   }
   term_.partition.data().set_time(setting.stamp.wall_ms());
   first.batch = std::make_shared<KeyBatch>(term_, waits_, request, setting);
+  if (first.removal) resume_removal(first, is_current);
   return ok();
 }
 

@@ -58,6 +58,9 @@ class KeyScheduler {
   void start_again(const Key& key, KeyWaits::Waiter& first);
   void add_followers(const Key& key, KeyBatch& open, std::vector<Finished>& finished, uint64_t steps_left);
   void submit(const Key& key, Batch& batch, std::span<Finished> finished);
+  static void resume_removal(KeyWaits::Waiter& first, bool is_key_unchanged);
+  void submit_portions(const Key& key, KeyWaits::Waiter& first);
+  static void follow_portions(const KeyWaits::Waiter& waiter, crdt::Delta& update);
   Status check_holds(KeyWaits::Waiter& first);
   Status begin_or_resume(KeyWaits::Waiter& first);
   bool has_read_uncommitted(const KeyWaits::Waiter& waiter) const;

@@ -34,7 +34,11 @@ void move_ahead(std::deque<KeyWaits::Waiter>& queue, const auto& is_selected) {
 void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter) {
   const Instant now = node.now.monotonic;
   const Instant wanted = now + Duration::millis(kDeadlineDefaultMs) + work.large_updates.pause(now);
-  if (!is_patient(waiter.request) || wanted <= waiter.deadline) return;
+  // A large removal goes on even if its client has stopped waiting, or no attempt of that client might
+  // succeed.
+  const bool is_removing = waiter.removal && waiter.batch;
+  if (is_removing) waiter.request.deadline_ms = 0;
+  if ((!is_patient(waiter.request) && !is_removing) || wanted <= waiter.deadline) return;
   const bool is_growing = waiter.batch && waiter.batch->is_growing();
   const int64_t patience_ms = is_growing ? kLargeDraftPatienceMs : kPatienceMaxMs;
   const int64_t added_ms = std::min((wanted - waiter.deadline).as_millis() + kPatienceStepMs,
@@ -66,7 +70,8 @@ bool KeyWaits::may_join_guarded(const Waiter& waiter) const {
 }
 
 bool KeyWaits::goes_first(const Waiter& waiter) const {
-  return waiter.batch || locks_.passes_hold(waiter.request) || locks_.members.is_holder(waiter.request);
+  return waiter.batch || waiter.is_partly_done() || locks_.passes_hold(waiter.request) ||
+         locks_.members.is_holder(waiter.request);
 }
 
 bool KeyWaits::stays_ahead_of_woken(const Waiter& waiter) const {
@@ -122,6 +127,19 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   return true;
 }
 
+void KeyWaits::hold_removal(const Request& write, const ReplyTo& to, Instant deadline) {
+  if (!admit(write, to)) return;
+  Waiter waiter{write, to, deadline, resumed_ticket_ != 0 ? resumed_ticket_ : ++last_ticket_};
+  waiter.removal = std::make_shared<RemovalState>();
+  if (resumed_ticket_ != 0) {
+    resumed_removal_ = std::make_unique<Waiter>(std::move(waiter));
+    return;
+  }
+  waiter.ticket = first_ticket(write.key).value_or(waiter.ticket);
+  waiting_[write.key].push_front(std::move(waiter));
+  if (in_turn_.insert(write.key).second) pause(write.key);
+}
+
 bool KeyWaits::admit_shared_read(const Request& read) {
   return !locks_.blocks_key({read, last_ticket_ + 1}, read.key) && !waiting_.contains(read.key) &&
          !is_held_back(read) && try_open();
@@ -165,7 +183,9 @@ std::vector<KeyWaits::Waiter> KeyWaits::take_weak(const std::function<bool(const
   std::vector<Waiter> out;
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     Queue& queue = at->second;
-    const auto stays = [&](const Waiter& waiter) { return !waiter.to.weak || !lacks_quorum(waiter.request); };
+    const auto stays = [&](const Waiter& waiter) {
+      return !waiter.to.weak || waiter.is_partly_done() || !lacks_quorum(waiter.request);
+    };
     const auto first = std::ranges::find_if_not(queue, stays);
     if (first == queue.end() || is_key_busy(first->request)) {
       ++at;
@@ -269,6 +289,7 @@ bool KeyWaits::is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const 
 bool KeyWaits::must_wait(Waiter& first) {
   if (is_held_back(first.request)) return true;
   if (first.batch) return false;
+  if (first.removal && locks_.is_unsettled(first.request, first.request.key)) return true;
   claim_declared(first);
   KeyClaim* held = locks_.held_by(first.request);
   // The held and the declared keys are checked as one claim, because together they may take the whole group.
@@ -422,7 +443,7 @@ bool KeyWaits::has_begun(const Key& key) const {
 }
 
 void KeyWaits::refuse(const Waiter& waiter, const Error& why) const {
-  replies_.send(waiter.to, rejected(why));
+  replies_.send(waiter.to, waiter.is_partly_done() ? partly_removed(why) : rejected(why));
 }
 
 KeyWaits::Waiter* KeyWaits::next_ready(const Key& key) {
@@ -463,6 +484,7 @@ void KeyWaits::forget(const Waiter& waiter) {
 }
 
 void KeyWaits::return_to_router(Waiter& waiter) const {
+  if (waiter.is_partly_done()) return refuse(waiter, {Errc::unavailable, {}});
   work_.effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
 }
 
@@ -490,7 +512,7 @@ void KeyWaits::run_queue(const Key& key, const Execute& execute, size_t& items) 
          !lacks_room(queue.front().request, queue.front().ticket)) {
     const bool shares = queue.size() > 1 && is_guarded(queue[0].request) && may_join_guarded(queue[0]) &&
                         may_join_guarded(queue[1]) && node_.host.interpreter != nullptr;
-    if (shares || runs_on_draft(queue.front().request.op)) {
+    if (shares || queue.front().removal || runs_on_draft(queue.front().request.op)) {
       ask_for_turn(queue.front().request);
       break;
     }
@@ -506,6 +528,7 @@ void KeyWaits::run_queue(const Key& key, const Execute& execute, size_t& items) 
     resumed_ticket_ = next.ticket;
     execute(next.request, next.to, next.deadline);
     resumed_ticket_ = 0;
+    if (resumed_removal_) queue.push_front(std::move(*std::exchange(resumed_removal_, nullptr)));
     if (work_.effects.given_back() == returned) continue;
     // The request found no room and went back to the router, so the later requests follow it to keep order.
     for (Waiter& waiter : queue) {

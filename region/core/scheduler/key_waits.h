@@ -43,6 +43,15 @@
 
 namespace atolldb::region {
 
+class LargeRemoval;
+
+// The state of a request that runs as a large removal (rule 90), which can take several batches.
+struct RemovalState {
+  std::shared_ptr<LargeRemoval> rest;  // This is the work that no update has done yet, or nullptr for all.
+  std::optional<Dot> latest_update;
+  bool is_between_updates = false;  // The request's batch has been submitted, and only keeps the key.
+};
+
 class KeyWaits {
  public:
   struct Waiter {
@@ -59,7 +68,9 @@ class KeyWaits {
     // The request's timeout does not allow for a script that pauses, nor for a large draft.
     bool is_long_running = false;
     bool had_room = false;  // The request has been given its turn after it had waited for room.
+    std::shared_ptr<RemovalState> removal = nullptr;
 
+    bool is_partly_done() const { return removal && removal->latest_update; }
     KeyLocks::Asker asker() const { return {request, ticket, claim.get(), pauses}; }
   };
   using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
@@ -82,6 +93,8 @@ class KeyWaits {
   // Returns true if the request was queued, or refused because too many requests wait. `stale` marks a read
   // that asks for fewer than R replicas. It may pass queued requests, but not an undecided conditional write.
   bool hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale);
+  // Puts a write that hold() has let run, and that has asked for portions, at the head of its queue.
+  void hold_removal(const Request& write, const ReplyTo& to, Instant deadline);
   // Returns whether a plain read may run now. Unlike hold(), this never queues the read.
   bool admit_shared_read(const Request& read);
   // A conditional write of this key is committed, so the key's requests may go on.
@@ -108,7 +121,7 @@ class KeyWaits {
   // Rejects the requests that time out by `due`; none has had an effect. Also ends the locks that expire.
   void expire(Errc code, const char* why, Instant due);
 
-  // Answers that the request was not carried out.
+  // Answers that the request was not carried out, or only in part.
   void refuse(const Waiter& waiter, const Error& why) const;
   // Returns whether the key's first request has paused in a script.
   bool is_in_script(const Key& key) const {
@@ -225,7 +238,11 @@ class KeyWaits {
   // While run() executes a request, this is the request's ticket, which hold() then uses again. Otherwise it
   // is 0.
   uint64_t resumed_ticket_ = 0;
+  std::unique_ptr<Waiter> resumed_removal_;  // That request has asked for portions.
 };
+
+// Returns the response to a large removal that has stopped after some of its updates.
+Response partly_removed(const Error& why);
 
 // Extends the timeout of a Redis request that waits for a busy key, up to kPatienceMaxMs (patience.h).
 void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/errc_name.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/scheduler/key_waits.h"
 #include "region/core/state/cut_off.h"
@@ -20,6 +21,14 @@ constexpr const char* kBehindTooFewUp =
 constexpr const char* kBehindCondition =
     "the request timed out before an earlier conditional write of the key was committed";
 }  // namespace
+
+// The message of `why` is left out, because it may say that nothing was done.
+Response partly_removed(const Error& why) {
+  return uncertain(
+      general_code(why.code),
+      std::string("a large removal was interrupted (") + name_of(general_code(why.code)) +
+          "), and may have removed only some of its items; examine the key, and remove the rest");
+}
 
 void KeyWaits::shorten_deadlines() {
   for (auto& [key, queue] : waiting_)

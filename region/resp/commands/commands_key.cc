@@ -8,7 +8,6 @@
 #include "region/resp/commands/string_ranges.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/key_walk.h"
-#include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/repeated_reads.h"
 #include "region/resp/dispatch/scan.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -25,41 +24,8 @@ std::vector<Request> one_each(Op op, const Words<Bytes>& words) {
   return requests;
 }
 
-// Deletes a key that has too many counters for one update: the counters go in portions, and then the key. The
-// final response takes the place of the refusal. Any other response of a delete is left alone.
-class LargeDelete {
- public:
-  LargeDelete(Conversation& c, KeyView key, Response& response)
-      : c_(c), key_(key), response_(response), goes_on_(begin_portions(c, response)) {}
-
-  bool goes_on() const { return goes_on_; }
-  Request next() const { return {.op = has_counters_ ? Op::remove_counters : Op::del, .key = Key(key_)}; }
-  void take(Response&& step) {
-    goes_on_ = has_counters_ && step.outcome == region::Outcome::done;
-    if (goes_on_) {
-      has_counters_ = step.number > 0;
-      has_existed_ |= step.found;
-      removed_ += static_cast<size_t>(step.number);
-      return;
-    }
-    note_earlier_portions(c_, step, removed_);
-    if (has_existed_) step.number = 1;
-    response_ = std::move(step);
-  }
-
- private:
-  const Conversation& c_;
-  KeyView key_;
-  Response& response_;
-  bool goes_on_, has_counters_ = true, has_existed_ = false;
-  size_t removed_ = 0;
-};
-
 Routine del(Conversation& c, const Node&) {
-  std::vector<Response> done = co_await c.ask_all(one_each(Op::del, c.words));
-  for (size_t i = 0; i < done.size(); ++i)
-    for (LargeDelete large(c, KeyView(c.words[1 + i], c.database), done[i]); large.goes_on();)
-      large.take(co_await c.ask(large.next()));
+  const std::vector<Response> done = co_await c.ask_all(one_each(Op::del, c.words));
   if (c.any_write_failed(done)) co_return;
   int64_t deleted = 0;
   for (const Response& one : done) deleted += one.number;
@@ -271,10 +237,7 @@ Routine flush(Conversation& c, const Node& node) {
       std::vector<Request> deletes;
       for (size_t i = 0; i + 1 < keys.size() && !is_left_out; i += 2)
         deletes.push_back(request_of(Op::del, keys[i]));
-      std::vector<Response> done = co_await c.ask_all(in_database(std::move(deletes), database));
-      for (size_t i = 0; i < done.size(); ++i)
-        for (LargeDelete large(c, KeyView(keys[2 * i], database), done[i]); large.goes_on();)
-          large.take(co_await c.ask(large.next()));
+      const std::vector<Response> done = co_await c.ask_all(in_database(std::move(deletes), database));
       if (c.any_write_failed(done, some_gone)) co_return;
       some_gone = some_gone || !done.empty();
     } while (!walk.ended());

@@ -1,14 +1,10 @@
 // Lists. Moves, and the pops that block or name several keys, are in commands_blocking.cc.
 
-#include <algorithm>
 #include <string>
 
-#include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/request/list_clearing.h"
-#include "region/request/write_effects.h"
 #include "region/resp/dispatch/commands.h"
-#include "region/resp/dispatch/portions.h"
 
 namespace atolldb::resp {
 namespace {
@@ -111,69 +107,6 @@ void lpos(Call& call) {
   call.ask(std::move(request), render_indexes, has_count ? 1 : 0);
 }
 
-// Splits a trim into portions. Each portion counts from the same ends as the command's indexes, so a push or
-// pop between two portions has the effect of one before the command.
-class TrimPortions {
- public:
-  // The node refuses a malformed index, and such a trim is not split.
-  TrimPortions(const Conversation& c, int64_t length)
-      : step_(static_cast<int64_t>(c.is_in_group ? kElementsAtOnceOnDraft
-                                                 : limit_of(SizeLimit::removed_rows, kElementsAtOnce))),
-        length_(length),
-        first_(parse_number(c.words[2]).value_or(length)),
-        last_(parse_number(c.words[3]).value_or(-1 - length)) {}
-
-  // Returns whether a portion has to precede the final trim. Emptying a list takes one request.
-  bool has_more() const { return before() + behind() > step_ && before() + behind() < length_; }
-  std::vector<Bytes> take_portion() {
-    const int64_t left = std::min(before(), step_), right = std::min(behind(), step_ - left);
-    const int64_t first = first_ < 0 && left > 0 ? left - length_ : left;
-    const int64_t last = last_ >= 0 && right > 0 ? length_ - 1 - right : -1 - right;
-    first_ += first_ < 0 ? right : -left;
-    last_ += last_ < 0 ? right : -left;
-    length_ -= left + right;
-    return {std::to_string(first), std::to_string(last)};
-  }
-  std::vector<Bytes> rest() const { return {std::to_string(first_), std::to_string(last_)}; }
-
- private:
-  int64_t before() const { return std::clamp<int64_t>(first_ < 0 ? length_ + first_ : first_, 0, length_); }
-  int64_t behind() const {
-    return length_ - 1 - std::clamp<int64_t>(last_ < 0 ? length_ + last_ : last_, -1, length_ - 1);
-  }
-
-  int64_t step_, length_, first_, last_;
-};
-
-Request whole_trim(const Conversation& c) {
-  Request trim = request_of(Op::ltrim, c.words[1]);
-  trim.args = {c.words[2], c.words[3]};
-  return trim;
-}
-
-// A transaction or script pauses between the portions. Elsewhere, only a trim that is too large is split.
-Routine ltrim(Conversation& c, const Node&) {
-  Response response;
-  if (!c.is_in_group) {
-    response = co_await c.ask(whole_trim(c));
-    if (!begin_portions(c, response)) co_return c.failed(response) ? void() : c.reply.ok();
-  }
-  Request request = request_of(Op::llen, c.words[1]);
-  region::arg::IsInternalRead::set(request, true);
-  response = co_await c.ask(std::move(request));
-  TrimPortions portions(c, response.number);
-  const bool splits = portions.has_more();
-  size_t removed = 0;
-  for (bool is_last = false; !is_last; removed += static_cast<size_t>(response.number)) {
-    is_last = !portions.has_more();
-    request = whole_trim(c);
-    if (splits) request.args = is_last ? portions.rest() : portions.take_portion();
-    response = co_await c.ask(std::move(request));
-    if (portion_failed(c, response, removed)) co_return;
-  }
-  c.reply.ok();
-}
-
 uint64_t flags_of_ltrim(std::span<const BytesView> words) {
   return region::is_always_empty(parse_number(words[2]), parse_number(words[3])) ? kClears : kNoFlags;
 }
@@ -199,8 +132,8 @@ constexpr Command kListCommands[] = {
      lrem},
     {"lset", 4, kWrite | kWalksItems, one_key(kUpdates), "list", "Replaces the item at an index of a list.",
      lset},
-    {"ltrim", 4, kWrite | kOneStep | kWalksItems, one_key(kRemoves), "list",
-     "Removes the items outside a range.", nullptr, ltrim, kNoSubcommands, flags_of_ltrim},
+    {"ltrim", 4, kWrite | kWalksItems, one_key(kRemoves), "list", "Removes the items outside a range.",
+     plain<Op::ltrim, render_ok>, nullptr, kNoSubcommands, flags_of_ltrim},
     {"rpop", -2, kFastWrite | kHasCount | kPops, one_key(kTakes), "list",
      "Removes the last items of a list, and returns them.", pop_from_list<Op::rpop>},
     {"rpush", -3, kFastWrite | kEnqueues, one_key(kAdds), "list", "Appends items to a list.",

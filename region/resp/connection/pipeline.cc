@@ -328,7 +328,8 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
                       (!redirects_ || response.outcome == region::Outcome::done);
   const size_t before = replies_.output().size();
   if (conversation != nullptr) {
-    resume(slot, part, std::move(response));
+    timer_.note_reply(slot.ticket);
+    slot.run.answer(part, std::move(response), conversation->reply);
     note_cross_slot();
     if (conversation->awaits_turn) {
       ++awaiting_turn_;

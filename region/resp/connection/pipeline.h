@@ -152,16 +152,6 @@ class Pipeline {
   void queue(const Command& command, const std::vector<BytesView>& words);
   void take_asked(uint32_t slot, std::vector<Asked>& asked);
   void deliver(uint32_t number, uint32_t part, region::Response&& response, std::vector<Asked>& asked);
-  // Passes a response to the slot's coroutine, which may only now find that it has to ask again.
-  void resume(Slot& slot, uint32_t part, region::Response&& response) {
-    Conversation& conversation = *slot.run.conversation();
-    timer_.note_reply(slot.ticket);
-    conversation.is_latest = &slot == &slots_.back() && !is_in_transaction() && !read_ahead_.is_waiting();
-    slot.run.answer(part, std::move(response), conversation.reply);
-    if (!conversation.is_latest || !conversation.asks_again) return;
-    barrier_ = &conversation;
-    barrier_writes_ = conversation.writes;
-  }
   uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
   bool refuse_after_failure(const Command& command);
   void note_cross_slot() { node_.statistics->cross_slot.note_client(session_, node_); }

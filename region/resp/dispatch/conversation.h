@@ -98,7 +98,6 @@ class Conversation {
   // If true, each request names its own database. Otherwise the connection's database is used.
   bool names_databases = false;
   bool asks_again = false;        // Later commands have to wait, despite Command::kOneStep.
-  bool is_latest = false;         // No later command has begun, and none will if `asks_again` is set now.
   bool may_restart = false;       // The driver may restart the command at its second round (lone_command.h).
   bool is_in_group = false;       // The command runs at a coordinator, as part of a transaction.
   bool is_scripts_reply = false;  // A script wrote the reply, so even an error means that the command ran.

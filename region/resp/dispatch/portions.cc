@@ -67,34 +67,50 @@ Routine pop_from_one_end(Conversation& c, Request whole, Render render, int64_t 
   render(c.reply, std::move(all), option);
 }
 
+// A trim that removes few items, removes all items or is malformed stays one request.
+Routine trim_both_ends(Conversation& c, Request whole) {
+  Request count = request_of(Op::llen, c.words[1]);
+  region::arg::IsInternalRead::set(count, true);
+  const Response counted = co_await c.ask(std::move(count));
+  const int64_t length = counted.number;
+  const int64_t first = parse_number(whole.args[0]).value_or(length),
+                last = parse_number(whole.args[1]).value_or(-1 - length);
+  int64_t before = std::clamp<int64_t>(first < 0 ? length + first : first, 0, length);
+  int64_t behind = length - 1 - std::clamp<int64_t>(last < 0 ? length + last : last, -1, length - 1);
+  const bool splits = before + behind > kRemovedAtOnce && before + behind < length;
+  do {
+    const int64_t left = std::min(before, kRemovedAtOnce), right = std::min(behind, kRemovedAtOnce);
+    Request portion = whole;
+    if (splits) portion.args = {std::to_string(left), std::to_string(-1 - right)};
+    const Response trimmed = co_await c.ask(std::move(portion));
+    if (c.failed(trimmed)) co_return;
+    before -= left;
+    behind -= right;
+  } while (splits && before + behind > 0);
+  c.reply.ok();
+}
+
 bool pops_from_one_end(Op op) { return op == Op::lpop || op == Op::rpop || op == Op::zpop; }
 
 }  // namespace
 
 bool may_remove_many(const Request& request) {
   if (request.op == Op::spop) return region::arg::Count::of(request) > static_cast<int64_t>(kElementsAtOnce);
-  return pops_from_one_end(request.op) && region::arg::Count::of(request) > kRemovedAtOnce;
+  return pops_from_one_end(request.op) ? region::arg::Count::of(request) > kRemovedAtOnce
+                                       : request.op == Op::ltrim;
 }
 
 Routine in_portions(Conversation& c, Request&& whole, Render render, int64_t option) {
+  if (whole.op == Op::ltrim) return trim_both_ends(c, std::move(whole));
   const auto split = pops_from_one_end(whole.op) ? pop_from_one_end : write_named_items;
   return split(c, std::move(whole), render, option);
 }
 
-bool begin_portions(Conversation& c, const Response& whole) {
-  if (whole.outcome != Outcome::rejected || whole.code != Errc::too_large || !c.is_latest) return false;
-  return c.asks_again = true;
-}
-
-void note_earlier_portions(const Conversation& c, Response& portion, size_t done_before) {
+bool portion_failed(Conversation& c, Response& portion, size_t done_before) {
   if (portion.outcome != Outcome::done && done_before > 0 && !c.is_in_group) {
     portion.outcome = Outcome::unknown;  // The command as a whole has partly taken effect.
     portion.message = "the first " + std::to_string(done_before) + " are done, and then: " + portion.message;
   }
-}
-
-bool portion_failed(Conversation& c, Response& portion, size_t done_before) {
-  note_earlier_portions(c, portion, done_before);
   return c.failed(portion);
 }
 

@@ -30,13 +30,8 @@ inline bool comes_in_portions(const Command& command, size_t words) {
 bool may_remove_many(const Request& request);
 // Runs a handler's request of either kind in portions, and renders their combined response.
 Routine in_portions(Conversation& c, Request&& whole, Render render, int64_t option);
-// Returns whether a removal that has got this response has to go on in portions, and then makes later
-// commands wait. Portions are not atomic, so a transaction and a command with a successor keep their refusal.
-bool begin_portions(Conversation& c, const Response& whole);
-
 // Like Conversation::failed(), for a portion that follows so many members or fields that are done.
 bool portion_failed(Conversation& conversation, region::Response& portion, size_t done_before);
-void note_earlier_portions(const Conversation& c, region::Response& portion, size_t done_before);
 Failure too_large_member(size_t bytes);
 
 }  // namespace atolldb::resp
