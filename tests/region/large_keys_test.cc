@@ -1,6 +1,7 @@
 // A small answer does not read a large key, and a key of any size can be removed.
 
 #include <iterator>
+#include <set>
 #include <sstream>
 
 #include "crdt/base/size_limits.h"
@@ -75,6 +76,31 @@ TEST_CASE("large keys: the sources of a combination have several pages, each mem
   CHECK(world.run("ZDIFF 2 threes twos").starts_with("*600\r\n"));
   CHECK(world.run("ZUNIONSTORE all 2 twos threes") == ":2400\r\n");
   CHECK(world.run("ZMSCORE all 2 3 3600") == resp::encode({"2", "1", "3601"}));
+}
+
+TEST_CASE("large keys: a source changes before each request of a combination, no write counts in part",
+          "[region]") {
+  LargeWorld world;
+  const Bytes range = GENERATE("1, 1500", "1, 4500");
+  for (const Bytes key : {"a", "b"}) world.fill(key, range, "ZADD", "0, i");
+  world.fill("set", range, "SADD", "i");
+  int version = 0;
+  world.client.on_request = [&](const region::Request& read) {
+    if (read.key != "a" && read.key != "b") return;
+    region::Request write{.op = region::Op::zadd, .key = read.key};
+    ++version;
+    for (int i = 0; i < 30; ++i)
+      write.args.insert(write.args.end(), {std::to_string(1 + 50 * i), std::to_string(version)});
+    world.send(world.coordinator, std::move(write));
+  };
+  for (const Bytes command : {"ZINTER 2 a b", "ZINTER 2 set b", "ZUNION 2 a b"}) {
+    std::istringstream reply(world.run(command + " WITHSCORES"));
+    const Words lines{std::istream_iterator<Bytes>(reply), std::istream_iterator<Bytes>()};
+    std::set<Bytes> scores;
+    for (size_t i = 4; i < lines.size(); i += 4) scores.insert(lines[i]);
+    CHECK(scores.size() == 2);
+    CHECK(std::to_string(lines.size() / 4) == range.substr(3));
+  }
 }
 
 TEST_CASE("large keys: a key has too many counters for one update, it goes and later increments stay",

@@ -2,14 +2,18 @@
 
 #include <algorithm>
 #include <cmath>
+#include <span>
+#include <unordered_map>
 
 #include "crdt/base/size_limits.h"
+#include "region/resp/commands/result_store.h"
 
 namespace atolldb::resp {
 namespace {
 
 constexpr size_t kCombinedBytesMax = 64U << 20;
-constexpr int64_t kLimitedPageMin = 32;
+constexpr int64_t kLimitedPageMin = 32, kWindowGrowth = 4;
+constexpr auto kWholeSourceMax = static_cast<int64_t>(region::kRangePageMembers);
 
 double zero_if_nan(double score) { return std::isnan(score) ? 0 : score; }
 
@@ -42,7 +46,8 @@ bool Combination::has_source(BytesView key) const {
 Op Combination::first_read_of(const Source& source) const {
   if (!source.may_be_sorted) return Op::smembers;
   const size_t whole_max = c_.is_in_group ? kElementsAtOnce : region::kRangePageMembers;
-  return filters_end_ == 1 && static_cast<size_t>(source.size) <= whole_max ? Op::zrange : Op::zscan;
+  const bool is_read_whole = filters_end_ == 1 || read_ > 0 || gathers_;
+  return is_read_whole && static_cast<size_t>(source.size) <= whole_max ? Op::zrange : Op::zscan;
 }
 
 std::vector<Request> Combination::next() {
@@ -50,32 +55,61 @@ std::vector<Request> Combination::next() {
   if (needs_sizes_) {
     for (const Source& source : query_.sources)
       requests.push_back(request_of(source.may_be_sorted ? Op::zcard : Op::scard, source.key));
+  } else if (is_adding_) {
+    requests.push_back(cheap_read_of(query_.sources[read_].key));
   } else if (filter_ != 0) {
-    const Source& filter = query_.sources[filter_];
-    requests.push_back(request_of(filter.may_be_sorted ? Op::zscore : Op::smismember, filter.key));
-    for (const auto& [member, score] : candidates_) requests.back().args.push_back(member);
+    requests.push_back(next_lookup());
   } else {
     const Source& source = query_.sources[read_];
-    requests.push_back((pages_ ? *pages_ : pages_.emplace(c_, first_read_of(source), source.key)).next());
-    if (query_.limit != 0)
-      region::arg::PageSize::set(requests.back(), std::max({kLimitedPageMin, query_.limit, examined_}));
+    ItemPages& pages = pages_ ? *pages_ : pages_.emplace(c_, first_read_of(source), source.key);
+    const bool is_range = pages.next().op == Op::zrange;
+    if (is_range && window_ != 0) pages.restrict_to(0, window_ - 1);
+    requests.push_back(pages.next());
+    if (query_.limit != 0 && !is_range)
+      region::arg::PageSize::set(requests.back(),
+                                 std::max({kLimitedPageMin, query_.limit, examined_, window_}));
   }
   return requests;
 }
 
+// One range is much faster than so many searches.
+bool Combination::reads_whole_filter() const {
+  const Source& filter = query_.sources[filter_];
+  return candidates_.size() > kElementsAtOnce && filter.may_be_sorted && filter.size <= kWholeSourceMax &&
+         gathers_;
+}
+
+Request Combination::next_lookup() const {
+  const Source& filter = query_.sources[filter_];
+  if (reads_whole_filter()) return ItemPages(c_, Op::zrange, filter.key).next();
+  Request request = request_of(filter.may_be_sorted ? Op::zscore : Op::smismember, filter.key);
+  for (size_t i = done_; i < std::min(candidates_.size(), done_ + kElementsAtOnce); ++i)
+    request.args.push_back(candidates_[i].first);
+  return request;
+}
+
+bool Combination::gathers_more() const {
+  return gathers_ && read_ == 0 && !pages_.value().has_ended() &&
+         examined_ < (window_ != 0 ? window_ : kWholeSourceMax);
+}
+
 bool Combination::take(std::vector<Response>&& responses) {
   if (needs_sizes_) return take_sizes(responses);
-  Response& response = responses.front();
-  if (filter_ != 0 && switch_to_set(query_.sources[filter_], response)) return true;
-  if (filter_ == 0 && examined_ == 0 && switch_to_set(query_.sources[read_], response)) {
-    pages_.reset();
-    return true;
+  if (Response& response = responses.front(); !is_adding_) {
+    if (filter_ != 0 && switch_to_set(query_.sources[filter_], response)) return true;
+    if (filter_ == 0 && examined_ == 0 && switch_to_set(query_.sources[read_], response)) {
+      pages_.reset();
+      return true;
+    }
+    if (c_.failed(response)) return false;
+    filter_ != 0 ? take_lookups(response) : take_page(response);
+    if (filter_ != 0 ? done_ < candidates_.size() : gathers_more()) return true;
+    if (filter_ != 0) candidates_.resize(kept_);
+    done_ = kept_ = 0;
+    if (read_ == 0 && !candidates_.empty() && ++filter_ < filters_end_) return true;
   }
-  if (c_.failed(response)) return false;
-  filter_ != 0 ? take_lookups(response) : take_page(response);
-  if (read_ == 0 && !candidates_.empty() && ++filter_ < filters_end_) return true;
   add_candidates();
-  advance();
+  if (!is_adding_) advance();
   if (result_bytes_ <= limit_of(SizeLimit::combined_bytes, kCombinedBytesMax)) return true;
   c_.reply.error(Failure(ErrorCode::too_large, "the members of the result have more than " +
                                                    std::to_string(kCombinedBytesMax) + " bytes together"));
@@ -91,7 +125,11 @@ bool Combination::take_sizes(const std::vector<Response>& sizes) {
     else if (c_.failed(sizes[i]))
       return false;
   }
-  if (!asks_again) plan();
+  if (asks_again) return true;
+  plan();
+  gathers_ = !c_.is_in_group && filters_end_ > 1 && query_.sources.front().size <= kWholeSourceMax &&
+             std::ranges::any_of(std::span(query_.sources).first(filters_end_), &Source::may_be_sorted);
+  if (gathers_ && query_.limit != 0) window_ = std::clamp(query_.limit, kLimitedPageMin, kWholeSourceMax + 1);
   return true;
 }
 
@@ -114,7 +152,13 @@ void Combination::plan() {
 
 void Combination::take_page(Response& page) {
   const Source& source = query_.sources[read_];
-  if (!page.value.empty() && pages_.value().next().op == Op::zrange) {
+  const bool is_cut_range = !page.value.empty() && pages_.value().next().op == Op::zrange;
+  gathered_bytes_ += bytes_of_values(page);
+  if (is_cut_range || (!page.value.empty() && gathered_bytes_ > region::kRangePageBytes)) {
+    gathers_ = false;
+    window_ = 0;
+  }
+  if (is_cut_range) {
     pages_.emplace(c_, Op::zscan, source.key);
     return;
   }
@@ -128,18 +172,34 @@ void Combination::take_page(Response& page) {
 }
 
 void Combination::take_lookups(const Response& found) {
-  const Source& filter = query_.sources[filter_];
-  auto asked = std::exchange(candidates_, {});
-  for (size_t i = 0; i < std::min(asked.size(), found.values.size()); ++i) {
-    auto& [member, score] = asked[i];
-    const Bytes& answer = found.values[i];  // A set answers "1" for a member, which is also its score.
-    const bool is_member = filter.may_be_sorted ? !answer.empty() : answer == "1";
-    if (is_member) score = aggregated(query_.aggregate, score, score_of_source(answer) * filter.weight);
-    if (is_member == (query_.how == SetOperation::intersection))
-      candidates_.emplace_back(std::move(member), score);
-    else
-      c_.release(member.size(), 1);
+  if (!reads_whole_filter()) {
+    const size_t asked = std::min(candidates_.size() - done_, kElementsAtOnce);
+    for (size_t i = 0; i < asked; ++i)
+      take_answer(i < found.values.size() ? BytesView(found.values[i]) : BytesView());
+  } else if (!found.value.empty()) {
+    query_.sources[filter_].size =
+        kWholeSourceMax + 1;  // The filter has several pages, and is searched instead.
+  } else {
+    std::unordered_map<BytesView, BytesView> scores(found.values.size() / 2);
+    for (size_t i = 0; i + 1 < found.values.size(); i += 2)
+      scores.emplace(found.values[i], found.values[i + 1]);
+    while (done_ < candidates_.size()) {
+      const auto at = scores.find(candidates_[done_].first);
+      take_answer(at != scores.end() ? at->second : BytesView());
+    }
   }
+}
+
+// Applies the filter to the next candidate. A set answers "1" for a member, which is also its score.
+void Combination::take_answer(BytesView answer) {
+  const Source& filter = query_.sources[filter_];
+  auto [member, score] = std::move(candidates_[done_++]);
+  const bool is_member = filter.may_be_sorted ? !answer.empty() : answer == "1";
+  if (is_member) score = aggregated(query_.aggregate, score, score_of_source(answer) * filter.weight);
+  if (is_member == (query_.how == SetOperation::intersection))
+    candidates_[kept_++] = {std::move(member), score};
+  else
+    c_.release(member.size(), 1);
 }
 
 void Combination::note_count(int64_t members) {
@@ -147,7 +207,8 @@ void Combination::note_count(int64_t members) {
 }
 
 void Combination::add_candidates() {
-  for (auto& [member, score] : candidates_) {
+  for (const size_t end = std::min(candidates_.size(), done_ + kElementsAtOnce); done_ < end; ++done_) {
+    auto& [member, score] = candidates_[done_];
     const size_t bytes = member.size();
     if (query_.only_counts) {
       note_count(1);
@@ -162,11 +223,18 @@ void Combination::add_candidates() {
     }
     c_.release(bytes, 1);
   }
-  candidates_.clear();
+  is_adding_ = done_ < candidates_.size();
 }
 
 void Combination::advance() {
-  filter_ = 0;
+  candidates_.clear();
+  filter_ = done_ = gathered_bytes_ = 0;
+  if (window_ != 0 && examined_ >= window_ && counted_ < query_.limit) {
+    window_ *= kWindowGrowth;
+    counted_ = examined_ = 0;
+    pages_.reset();
+    return;
+  }
   if (!pages_.value().has_ended() && (query_.limit == 0 || counted_ < query_.limit)) return;
   pages_.reset();
   examined_ = 0;

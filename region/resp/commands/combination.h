@@ -7,6 +7,9 @@
 // An intersection reads only its smallest source, and looks each page of members up in the other sources, its
 // *filters*. A difference does the same with its first source, but reads the sources that are smaller. The
 // object holds the result and one page.
+//
+// Outside a draft, the sources can change between two requests. A sorted set of one range page is therefore
+// read or searched with a single request, and the result is then built in portions.
 
 #include <map>
 
@@ -51,7 +54,11 @@ class Combination {
   void plan();
   Op first_read_of(const Source& source) const;
   void take_page(Response& page);
+  bool gathers_more() const;
+  Request next_lookup() const;
+  bool reads_whole_filter() const;
   void take_lookups(const Response& found);
+  void take_answer(BytesView answer);
   void add_candidates();
   void note_count(int64_t members);
   void advance();
@@ -63,6 +70,14 @@ class Combination {
   size_t read_ = 0, filter_ = 0, filters_end_ = 1;
   std::optional<ItemPages> pages_;
   std::vector<std::pair<Bytes, double>> candidates_;  // the members of the page that no filter has removed
+  // The present filter, or else the result, has taken `done_` candidates. The filter has kept `kept_` of
+  // them.
+  size_t done_ = 0, kept_ = 0;
+  bool is_adding_ = false;
+  bool gathers_ = false;  // The pages of the first source are looked up together.
+  size_t gathered_bytes_ = 0;
+  int64_t window_ =
+      0;  // With a limit, one attempt gathers so many members, and the next attempt starts over.
   Scores result_;
   size_t result_bytes_ = 0;
   int64_t counted_ = 0, examined_ = 0;

@@ -171,6 +171,7 @@ Routine sort_elements(Conversation& c, const Node& node) {
     c.keep(bytes_of_values(page), page.values.size() / (read == Op::zrange ? 2 : 1));
     c.steps += page.values.size() * kStepsOfSortedElement;
     for (size_t at = 0; at < page.values.size(); at += read == Op::zrange ? 2 : 1) {
+      if (at > 0 && at % (2 * kElementsAtOnce) == 0) co_await c.ask(cheap_read_of(c.words[1]));
       Response weight;
       if (options.by) weight = co_await c.ask(options.by->lookup_of(page.values[at]));
       if (options.by && lookup_failed(c, weight)) co_return;
