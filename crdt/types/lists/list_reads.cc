@@ -36,7 +36,8 @@ Result<Siblings> siblings(Replica& replica, KeyView name, BytesView field) {
   return siblings_of(std::move(row.live), std::nullopt);
 }
 
-Result<Page> page(Replica& replica, KeyView name, const Range& range, BytesView cursor, size_t limit) {
+Result<Page> page(Replica& replica, KeyView name, const Range& range, BytesView cursor, size_t limit,
+                  bool prefers_whole) {
   if (Status checked = check_key(name); !checked) return checked.error();
   if (!cursor.empty() && cursor.size() != kListCursorBytes)
     return {Errc::invalid, "a cursor in a list has 24 bytes, this one " + std::to_string(cursor.size())};
@@ -47,6 +48,7 @@ Result<Page> page(Replica& replica, KeyView name, const Range& range, BytesView 
   Bytes after(cursor.substr(0, sizeof(RowId)));
   uint64_t wanted = cursor.empty() ? span.size : read_big_endian(cursor.substr(sizeof(RowId)));
   if (wanted == 0) return out;
+  if (prefers_whole && cursor.empty() && wanted > limit) limit = 1;
   if (cursor.empty() && span.first > 0)
     if (const auto before = row_at(key, static_cast<int64_t>(span.first) - 1)) after = subject_of(*before);
   size_t bytes = 0;

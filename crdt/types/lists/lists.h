@@ -45,7 +45,9 @@ struct Page {
   uint64_t length = 0;  // of the list
 };
 // Returns up to `limit` items of the range, or goes on behind `cursor` if that is not empty. Errc::invalid.
-Result<Page> page(Replica& replica, KeyView name, const Range& range, BytesView cursor, size_t limit);
+// With `prefers_whole`, the first page of a range of more than `limit` items has only one item.
+Result<Page> page(Replica& replica, KeyView name, const Range& range, BytesView cursor, size_t limit,
+                  bool prefers_whole = false);
 
 struct Search {
   End from = End::left;

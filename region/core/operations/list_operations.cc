@@ -58,8 +58,8 @@ Response count_list_items(crdt::Replica& data, const Request& request) {
 Response get_range_of_items(crdt::Replica& data, const Request& request) {
   const auto range = list_range_of(request);
   if (!range) return rejected(range.error());
-  auto page =
-      crdt::lists::page(data, request.key, *range, request.value, all_if_zero(arg::PageSize::of(request)));
+  const int64_t size = arg::PageSize::of(request);
+  auto page = crdt::lists::page(data, request.key, *range, request.value, all_if_zero(size), size < 0);
   if (!page) return rejected(page.error());
   Response response;
   response.values = std::move(page->items);

@@ -5,6 +5,7 @@
 #include "region/request/arguments.h"
 #include "region/request/list_clearing.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/portions.h"
 
 namespace atolldb::resp {
 namespace {
@@ -34,9 +35,15 @@ void pop_from_list(Call& call) {
   call.ask(std::move(request), render_popped_items, has_count ? 1 : 0);
 }
 
+// A range of several pages restarts as a transaction, and then again on a snapshot. Each restart discards the
+// items that have been read, so the first pages are small.
 Routine lrange(Conversation& c, const Node&) {
   Request request = request_of(Op::lrange, c.words[1]);
   request.args = {c.words[2], c.words[3]};
+  if (c.is_in_group)
+    region::arg::PageSize::set(request, kElementsAtOnce);
+  else if (c.may_restart)
+    region::arg::PageSize::set(request, -static_cast<int64_t>(region::kElementsMax));
   Response all = co_await c.ask_pages(std::move(request));
   if (!c.failed(all)) c.reply.strings(all.values);
 }
