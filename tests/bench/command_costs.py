@@ -83,6 +83,8 @@ def adding(kind: str, key: str, items: range) -> Words:
         return ["EVAL", f"for i = {items[0]}, {items[-1]} do redis.call({looped[kind]}) end", 1, key]
     if kind == "bitmap":
         return ["APPEND", key, "ten bytes." * len(items)]
+    if kind == "text":
+        return ["SET", key, "ten bytes." * items[-1]]
     if kind == "number":
         return ["SET", key, 1]
     if kind == "places":

@@ -27,7 +27,7 @@ std::optional<BytesView> read_unexpired(const Replica& replica, BytesView row, u
 }
 
 // Returns the value of a row with one unexpired sibling. Only the rest of the row is copied and decoded.
-std::optional<BytesView> view_unexpired(const Replica& replica, BytesView row) {
+std::optional<BytesView> view_unexpired(const Replica& replica, BytesView row, uint64_t& until_ms) {
   const BytesView value = winner_in(row).value_or(Winner()).value;
   if (value.size() <= kWholeStringBytesMax) return std::nullopt;
   Bytes header;
@@ -40,9 +40,8 @@ std::optional<BytesView> view_unexpired(const Replica& replica, BytesView row) {
       std::ranges::any_of(string.timers, [](const Timer& timer) { return timer.names.empty(); }))
     return std::nullopt;
   const Lifetimes lifetimes(string, replica.time(), {});
-  if (lifetimes.has_passed(lifetimes.expiry_of(RowTag::string, string, string.live.front()).until_ms))
-    return std::nullopt;
-  return value;
+  until_ms = lifetimes.expiry_of(RowTag::string, string, string.live.front()).until_ms;
+  return lifetimes.has_passed(until_ms) ? std::nullopt : std::optional(value);
 }
 
 Status check_readable(const ExtentString& string) {
@@ -140,19 +139,21 @@ void unite_sketches(Row& row) {
   place = std::move(united);
 }
 
-bool view_plain(const Replica& replica, KeyView name, const std::function<void(BytesView)>& visit) {
-  if (!check_key(name) || !replica.is_quiet()) return false;
+std::optional<uint64_t> view_plain(const Replica& replica, KeyView name,
+                                   const std::function<void(BytesView)>& visit) {
+  if (!check_key(name) || !replica.is_quiet()) return std::nullopt;
   const Bytes prefix = key_prefix(replica.place_of(name), name);
   bool is_plain = false;
+  uint64_t until_ms = kNever;
   const auto visit_row = [&](BytesView row_key, BytesView row) {
     const auto tag = static_cast<RowTag>(row_key[prefix.size()]);
-    auto value = tag == RowTag::string ? read_plain_string(row) : std::nullopt;
-    if (tag == RowTag::string && !value) value = view_unexpired(replica, row);
+    auto value = tag == RowTag::string ? read_unexpired(replica, row, until_ms) : std::nullopt;
+    if (tag == RowTag::string && !value) value = view_unexpired(replica, row, until_ms);
     if (value) visit(*value);
     return is_plain = value.has_value();
   };
   replica.rows().walk(prefix, tag_begin(prefix, RowTag::journal), std::cref(visit_row));
-  return is_plain;
+  return is_plain ? std::optional(until_ms) : std::nullopt;
 }
 
 Result<Bytes> take_value(KeyState& key) {

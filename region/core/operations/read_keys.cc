@@ -8,6 +8,7 @@
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/extent_string.h"
 #include "crdt/rows/row_key.h"
+#include "crdt/types/strings/strings.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -277,7 +278,10 @@ Result<Response> read_keys(const NodeState& node, Partition& partition, const Re
 
 Response read_type(crdt::Replica& data, const Request& request) {
   Response response;
-  const crdt::Type type = data.type(request.key);
+  // In a partition with TTLs, type() and life_of() would copy a string.
+  const std::optional<uint64_t> of_string =
+      data.dated() ? crdt::strings::view_plain(data, request.key, [](BytesView) {}) : std::nullopt;
+  const crdt::Type type = of_string ? crdt::Type::string : data.type(request.key);
   response.found = type != crdt::Type::none;
   if (response.found) response.value = name_of(type);
   if (!request.args.empty() && request.args.front() == kCopiedInPieces &&
@@ -285,7 +289,8 @@ Response read_type(crdt::Replica& data, const Request& request) {
        (type == crdt::Type::string &&
         crdt::dumped_type({data, request.key, crdt::KeyState::to_read}) == crdt::Type::extents)))
     response.value = kCopiedInPieces;
-  const uint64_t until_ms = response.found ? crdt::life_of(data, request.key).until_ms : crdt::kNever;
+  if (!response.found || !data.dated()) return response;
+  const uint64_t until_ms = of_string ? *of_string : crdt::life_of(data, request.key).until_ms;
   if (until_ms == crdt::kNever) return response;
   response.number = static_cast<int64_t>(until_ms - data.time());
   response.values.push_back(

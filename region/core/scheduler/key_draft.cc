@@ -143,7 +143,7 @@ bool KeyDraft::choose_buffer(const Request& request) {
   if (!has_trait(request.op, op_table::kOnStringBytes))
     return buffer_ && buffer_->takes_expire(request, stamp());
   if (!buffer_) {
-    if (is_in_extents_ && request.op != Op::pfadd) return false;
+    if (request.op == Op::getrange || (is_in_extents_ && request.op != Op::pfadd)) return false;
     Result<StringBuffer> loaded = StringBuffer::load(data(), request);
     is_in_extents_ = loaded && loaded->is_in_extents;
     if (!loaded || (is_in_extents_ && request.op != Op::pfadd)) return false;
