@@ -78,6 +78,7 @@ class Draft final : private Rows {
   // How many rows the update would change.
   size_t rows_changed() const { return prepared_.size() + seen_.size() + spilled_.size() + packer_.size(); }
   bool is_large() const { return is_large_; }
+  const SpilledItems& spilled() const { return spilled_; }
 
  private:
   bool get(BytesView row_key, Bytes& row) override;

@@ -37,6 +37,7 @@ Bytes SpilledItems::key_of(BytesView entry) const {
 }
 
 SpilledItems::Item SpilledItems::item_of(BytesView entry) const {
+  ++expansions_;
   Bytes encoded;
   const bool is_read = expand_like(Bytes(entry.substr(0, kSpilledNameBytes)) + sample_,
                                    Reader(entry.substr(kSpilledNameBytes)).bin(), encoded);
@@ -180,7 +181,10 @@ void SpilledItems::walk(BytesView from, BytesView to, bool descending, const Row
     for (; goes_on && !at.has_ended() && (descending ? at.key() >= bound : at.key() <= bound); at.advance()) {
       const Item item = item_of(at.entry());
       is_replaced = item.row && at.key() == bound;
-      if (item.row) goes_on = visit(at.key(), *item.row);
+      if (item.row)
+        goes_on = visit(at.key(), *item.row);
+      else if (at.key() != bound)
+        goes_on = visit(at.key(), {});
     }
     return is_replaced;
   };

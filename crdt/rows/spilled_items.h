@@ -27,6 +27,8 @@ class SpilledItems {
 
   size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
+  // Returns how often an item was decompressed, so that tests can count the work.
+  size_t expansions() const { return expansions_; }
 
   // Requires: the item is not here.
   void put(BytesView key, const Item& item);
@@ -36,7 +38,8 @@ class SpilledItems {
   std::vector<std::pair<Bytes, Item>> take_first();
 
   // Visits the rows from <= key < to, including erased rows. `walk_beneath` visits the other rows of that
-  // range, in the same direction.
+  // range, in the same direction. An unchanged item that it omits counts as erased, so that the caller
+  // can learn to jump over such items.
   void walk(BytesView from, BytesView to, bool descending, const Rows::Visitor& visit,
             const std::function<void(const Rows::Visitor&)>& walk_beneath) const;
 
@@ -56,6 +59,7 @@ class SpilledItems {
   Bytes sample_;  // All items are compressed like the first item that was put.
   Blocks blocks_;
   size_t size_ = 0;
+  mutable size_t expansions_ = 0;
   // A write looks each new row up several times. This Bloom filter answers most of these lookups.
   std::vector<bool> filter_;
 };

@@ -8,6 +8,7 @@
 #include "crdt/replica/expiry.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
+#include "crdt/types/zsets/zsets.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -79,6 +80,24 @@ TEST_CASE("sparse keys: a script deletes the lock, each round costs the same", "
     draft.replace(*draft.data().del("lock", draft.next_dot(), site.hlc())->delta);
     return site.run(Mutation{draft.update().value(), 1, {}});
   });
+}
+
+TEST_CASE("large drafts: a clear repeats many baselines, later writes do not pass them again", "[crdt]") {
+  constexpr size_t kFields = 300, kWrites = 50;
+  Site site(1);
+  for (size_t i = 0; i < kFields; ++i) site.hadd("k", std::to_string(i), 1);
+  for (size_t i = 1; i < kFields; ++i) site.hdel("k", {std::to_string(i)});
+  Draft draft(site.replica, "k", site.dot(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+  draft.data().set_origin({.packed_from = 100});
+  draft.replace(draft.data().del("k", draft.next_dot(), site.hlc())->update());
+  REQUIRE(draft.spilled().size() == kFields);
+  size_t before = 0;
+  for (size_t i = 0; i < Sweeps::kLiveNamesMax + kWrites; ++i) {
+    if (i == Sweeps::kLiveNamesMax) before = draft.spilled().expansions();
+    draft.apply(
+        zsets::add(draft.data(), "k", {std::to_string(i), 1}, {}, draft.next_dot(), site.hlc())->update());
+  }
+  CHECK(draft.spilled().expansions() - before < 3 * kFields + 20 * kWrites);
 }
 
 TEST_CASE("sparse keys: each clear is merged in steps, each round costs the same", "[crdt][G2]") {
