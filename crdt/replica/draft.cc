@@ -54,6 +54,7 @@ void Draft::begin() {
   after_.clear();
   if (is_large_) spilled_ = SpilledItems(stored_.prefix());
   writes_ = portions_ = cleared_at_ = 0;
+  has_added_ = false;
   closes_timers_ = is_large_ = has_cleared_stored_ = false;
   Rows& rows = *this;
   data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
@@ -250,6 +251,7 @@ void Draft::apply(const Delta& delta) {
   if (writes_ == cleared_at_) data_->left_to_clear_.clear();
   if (!delta.parts.empty() && delta.parts.front().name.tag == RowTag::header) note_cleared(delta);
   ++writes_;
+  has_added_ = has_added_ || !crdt::only_removes(delta);
   delta.after.each([this](const Dot& earlier) {
     if (!is_own(earlier)) after_.insert(earlier);
     return true;
@@ -361,6 +363,13 @@ bool Draft::prepare_update(size_t rows) {
     seen_.erase(seen_.begin());
   }
   return discard(rows);
+}
+
+// Building the update of a large draft would take its items out of their blocks.
+bool Draft::only_removes() {
+  if (is_large_) return !has_added_;
+  const std::optional<Delta> whole = update();
+  return !whole || crdt::only_removes(*whole);
 }
 
 bool Draft::discard(size_t rows) {

@@ -78,6 +78,8 @@ class Draft final : private Rows {
   // How many rows the update would change.
   size_t rows_changed() const { return prepared_.size() + seen_.size() + spilled_.size() + packer_.size(); }
   bool is_large() const { return is_large_; }
+  // Returns whether the update needs no new disk space. A large draft may wrongly return false.
+  bool only_removes();
   const SpilledItems& spilled() const { return spilled_; }
 
  private:
@@ -144,6 +146,7 @@ class Draft final : private Rows {
   ItemPacker packer_;
   uint64_t portions_ = 0;    // So many of the writes come from prepare_clear().
   uint64_t cleared_at_ = 0;  // This was `writes_` when prepare_clear() ended.
+  bool has_added_ = false;
   bool is_large_ = false, is_packing_ = false, has_cleared_stored_ = false;
 };
 

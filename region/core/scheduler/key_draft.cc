@@ -379,8 +379,7 @@ std::optional<crdt::Delta> KeyDraft::take_update(const Dot& dot) {
 
 bool KeyDraft::only_removes() {
   flush_buffer();
-  const std::optional<crdt::Delta> update = has_writes() ? rows().update() : std::nullopt;
-  return !update || crdt::only_removes(*update);
+  return !has_writes() || rows().only_removes();
 }
 
 }  // namespace atolldb::region
