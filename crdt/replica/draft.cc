@@ -12,6 +12,9 @@ namespace atolldb::crdt {
 namespace {
 // Indexing this many members takes about a millisecond. Each member reads and writes about so many nodes.
 constexpr size_t kUnindexedMembersMax = 256, kNodesOfIndexedMember = 4;
+// The index holds a second copy of each member. A draft that has so many times Origin::packed_from items
+// therefore indexes new members with long rows only when it has to.
+constexpr size_t kLazyIndexFactor = 20, kLongMemberRowBytes = 64;
 constexpr size_t kFirstStoredBytesMax = 1024;
 constexpr size_t kUnspilledRowsMax = 255;  // A large draft keeps so many recent rows in its maps.
 
@@ -48,6 +51,7 @@ void Draft::begin() {
   ensure(!replica_.is_half_merged(key_), "a draft begins on a whole key");
   rows_.clear();
   unindexed_.clear();
+  long_members_.clear();
   first_stored_.reset();  // A background clear may have erased these rows, and no longer hides them.
   erased_ = idle_ = {};
   seen_.clear();
@@ -85,35 +89,50 @@ bool Draft::read_unmetered(BytesView row_key, Bytes& row) const {
 }
 
 // A write pays for its indexing in advance, because another request of the batch may be the one to need it.
-void Draft::postpone_indexing(BytesView row_key, bool is_new) {
+void Draft::postpone_indexing(BytesView row_key, bool is_new, size_t row_bytes) {
   if (!is_scored_member(stored_.prefix(), row_key)) return;
+  for (size_t node = 0; node < kNodesOfIndexedMember; ++node) meter_({}, false);
+  if (is_large_ && is_new && row_bytes > kLongMemberRowBytes &&
+      spilled_.size() / kLazyIndexFactor >= data_->origin().packed_from && !unindexed_.contains(row_key))
+    return long_members_.push_back(name_in(row_key).id);
+  if (!is_new && !long_members_.empty()) index_long_members();
   if (unindexed_.size() == kUnindexedMembersMax && !unindexed_.contains(row_key)) index_members();
   const auto [at, is_first_change] = unindexed_.try_emplace(Bytes(row_key));
   if (is_first_change && !is_new) read_unmetered(row_key, at->second);
-  for (size_t node = 0; node < kNodesOfIndexedMember; ++node) meter_({}, false);
 }
 
 void Draft::index_members() {
   is_indexing_ = true;
-  update_index(*this, stored_.prefix(), RowTag::scored, std::exchange(unindexed_, {}));
+  if (!update_index(*this, stored_.prefix(), RowTag::scored, std::exchange(unindexed_, {})))
+    long_members_.clear();
   is_indexing_ = false;
 }
 
+void Draft::index_long_members() {
+  while (!long_members_.empty()) {
+    for (; !long_members_.empty() && unindexed_.size() < kUnindexedMembersMax; long_members_.pop_back())
+      unindexed_.try_emplace(row_key(stored_.prefix(), {RowTag::scored, long_members_.back()}));
+    index_members();
+  }
+}
+
 bool Draft::get(BytesView row_key, Bytes& row) {
+  if (!long_members_.empty() && !is_indexing_ && is_index_node(row_key)) index_long_members();
   if (!unindexed_.empty() && is_index_node(row_key)) index_members();
   const bool found = read_unmetered(row_key, row);
   // A write reads a member for its delta, its merge and the index, and each search of a large key misses the
   // processor's cache. Listing the member early saves two searches, and an unchanged member leaves the index
   // as it is.
-  if (is_large_ && found && !is_indexing_ && !is_packing_ && data_->sweeps().empty() &&
-      unindexed_.size() < kUnindexedMembersMax && is_scored_member(stored_.prefix(), row_key))
+  if (is_large_ && found && long_members_.empty() && !is_indexing_ && !is_packing_ &&
+      data_->sweeps().empty() && unindexed_.size() < kUnindexedMembersMax &&
+      is_scored_member(stored_.prefix(), row_key))
     unindexed_.try_emplace(Bytes(row_key), row);
   count(row_key, found ? BytesView(row) : BytesView(), false);
   return found;
 }
 
 void Draft::put(BytesView row_key, Bytes&& row, bool is_new) {
-  postpone_indexing(row_key, is_new);
+  postpone_indexing(row_key, is_new, row.size());
   count(row_key, row, true);
   erased_.fill(row_key);
   idle_.fill(row_key);
@@ -121,7 +140,7 @@ void Draft::put(BytesView row_key, Bytes&& row, bool is_new) {
 }
 
 void Draft::erase(BytesView row_key) {
-  postpone_indexing(row_key, false);
+  postpone_indexing(row_key, false, 0);
   count(row_key, {}, true);
   rows_[Bytes(row_key)].value.emplace();
 }

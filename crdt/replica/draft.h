@@ -95,8 +95,9 @@ class Draft final : private Rows {
   void walk_beneath(BytesView from, BytesView to, const Visitor& visit);
   bool get_beneath(BytesView row_key, Bytes& row) const;
   bool read_unmetered(BytesView row_key, Bytes& row) const;
-  void postpone_indexing(BytesView row_key, bool is_new);
+  void postpone_indexing(BytesView row_key, bool is_new, size_t row_bytes);
   void index_members();
+  void index_long_members();
   bool count(BytesView row_key, BytesView row, bool written) const;
   bool is_idle(BytesView row_key, BytesView row) const;
   template <bool kBack, bool kLive, typename WalkStored>
@@ -143,6 +144,7 @@ class Draft final : private Rows {
   uint64_t writes_ = 0, passed_ = 0;
 
   SpilledItems spilled_{stored_.prefix()};  // These items lie beneath `rows_`.
+  std::vector<RowId> long_members_;         // The index still lacks these new members.
   ItemPacker packer_;
   uint64_t portions_ = 0;    // So many of the writes come from prepare_clear().
   uint64_t cleared_at_ = 0;  // This was `writes_` when prepare_clear() ended.

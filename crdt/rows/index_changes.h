@@ -12,7 +12,8 @@ namespace atolldb::crdt {
 // Maps row keys of one collection to the rows that its index still reflects. An absent row is empty.
 using UnindexedRows = std::map<Bytes, Bytes, std::less<>>;
 
-// Makes the index reflect the present state of these rows. A broken index is rebuilt.
-void update_index(Rows& rows, BytesView prefix, RowTag tag, const UnindexedRows& changed);
+// Makes the index reflect the present state of these rows. Returns false if the index was broken, and
+// has been rebuilt from all rows.
+bool update_index(Rows& rows, BytesView prefix, RowTag tag, const UnindexedRows& changed);
 
 }  // namespace atolldb::crdt

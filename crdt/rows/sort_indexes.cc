@@ -56,7 +56,7 @@ void rebuild_tree(Rows& rows, BytesView prefix, RowTag tag) {
 
 }  // namespace
 
-void update_index(Rows& rows, BytesView prefix, RowTag tag, const UnindexedRows& changed) {
+bool update_index(Rows& rows, BytesView prefix, RowTag tag, const UnindexedRows& changed) {
   std::vector<SortTree::Change> changes;
   for (const auto& [key, indexed] : changed) {
     const auto entries_of = [name = name_in(key)](BytesView row) {
@@ -67,7 +67,9 @@ void update_index(Rows& rows, BytesView prefix, RowTag tag, const UnindexedRows&
     add_changes(changes, entries_of(indexed), false);
     add_changes(changes, entries_of(present), true);
   }
-  if (!SortIndexes::tree_of(rows, prefix, tag).apply(std::move(changes))) rebuild_tree(rows, prefix, tag);
+  if (SortIndexes::tree_of(rows, prefix, tag).apply(std::move(changes))) return true;
+  rebuild_tree(rows, prefix, tag);
+  return false;
 }
 
 SortTree SortIndexes::tree_of(Rows& rows, BytesView prefix, RowTag tag) {

@@ -100,6 +100,25 @@ TEST_CASE("large drafts: a clear repeats many baselines, later writes do not pas
   CHECK(draft.spilled().expansions() - before < 3 * kFields + 20 * kWrites);
 }
 
+TEST_CASE("large drafts: long members are added and changed, ranks include them all", "[crdt]") {
+  Site site(1);
+  Draft draft(site.replica, "k", site.dot(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+  draft.data().set_origin({.packed_from = 1});
+  const auto member = [](int number) {
+    return Bytes(number % 3 == 0 ? 1 : 99, 'm') + std::to_string(number);
+  };
+  const auto add = [&](int number, double amount) {
+    draft.apply(
+        zsets::add(draft.data(), "k", {member(number), amount}, {}, draft.next_dot(), site.hlc())->update());
+  };
+  for (int i = 0; i < 900; ++i) {
+    add(i, i);
+    if (i == 500) add(100, 9'999);
+  }
+  CHECK(zsets::rank(draft.data(), "k", member(100), false)->value_or(zsets::Ranked()).rank == 899);
+  CHECK(zsets::rank(draft.data(), "k", member(800), false)->value_or(zsets::Ranked()).rank == 799);
+}
+
 TEST_CASE("sparse keys: each clear is merged in steps, each round costs the same", "[crdt][G2]") {
   Site site(1);
   require_constant_cost(site, [&](const Bytes& holder) {
