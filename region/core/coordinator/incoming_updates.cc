@@ -46,6 +46,8 @@ bool IncomingUpdates::enter(const Entry& entry) {
   if (!term_.may_enter()) return false;
   if (try_plain_add(entry)) return true;
   if (const std::optional<bool> certain = judge_without_decoding(entry)) return *certain;
+  has_deferred_ = partition.awaits_steps(entry.delta) && !entry.pending();
+  if (has_deferred_) return false;
   auto delta = partition.decode(entry.delta);
   // An update that cannot be decoded is dropped, because a retry would not help. The sender's log says why.
   if (!delta) return true;

@@ -98,7 +98,8 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const auto held = conditional.find(delta.dot());
   const bool is_held = held != conditional.end();
   if (is_held && waits && held->second.judged >= entry.judged) return Merged::known;
-  if (!waits && (!data_.ready(delta) || data_.has_half_merged_key(delta))) return Merged::not_ready;
+  if (!waits && (!data_.ready(delta) || data_.has_half_merged_key(delta) || awaits_steps(entry.delta)))
+    return Merged::not_ready;
   if (delta.fold && reset_for_strays(crdt::strays_of(data_.clock(), *delta.fold))) return Merged::damaged;
   work_.large_updates.note(node_.now.monotonic, delta.rows());
   const bool from_reserve = crdt::only_removes(delta) || (is_held && has_room_to_apply(node_)) ||
@@ -258,10 +259,8 @@ bool Partition::carry_out(const Dot& dot_in) {
   const auto at = conditional.find(dot);
   if (at == conditional.end()) return true;
   const auto is_half_merged = [this](KeyView key) { return data_.is_half_merged(key); };
-  // A second large update could not be merged in steps now.
-  if (data_.is_half_merged() &&
-      ((crdt::has_packed_items(at->second.delta) && at->second.delta.size() >= LargeUpdates::kBytesMin) ||
-       is_half_merged(at->second.key) || std::ranges::any_of(at->second.more_keys, is_half_merged)))
+  if (data_.is_half_merged() && (needs_steps(at->second.delta) || is_half_merged(at->second.key) ||
+                                 std::ranges::any_of(at->second.more_keys, is_half_merged)))
     return false;
   if (carry_out_plain(at->second.judged, at->second.view(dot))) {
     conditional.remove(at);

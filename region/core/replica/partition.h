@@ -137,6 +137,8 @@ class Partition {
   bool awaits_merge(const Request& request) const {
     return data_.is_half_merged() && needs_half_merged(request);
   }
+  // Returns whether the update has to wait because it needs steps, and another update is half merged.
+  bool awaits_steps(BytesView update) const { return data_.is_half_merged() && needs_steps(update); }
   // Reserves log space for a write of about `bytes`. Returns false if the disk has no space.
   bool secure_space(size_t bytes);
   // Applies a committed conditional write, or drops it if it was superseded. Returns false if there is no
@@ -330,6 +332,7 @@ class Partition {
   void keep(const Dot& dot, ConditionalWrites::Pending&& pending);
   bool log_outcome(const ConditionalWrites::Pending& pending, const crdt::Delta& delta);
   bool reset_for_strays(const crdt::DotSet& strays);
+  static bool needs_steps(BytesView update);
   bool needs_half_merged(const Request& request) const;
   bool takes_plain(const Epoch& epoch, KeyView key) const;
   storage::LogPosition log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,

@@ -149,6 +149,10 @@ void Partition::finish_merge() {
   while (data_.is_half_merged()) merge_on();
 }
 
+bool Partition::needs_steps(BytesView update) {
+  return crdt::has_packed_items(update) && update.size() >= LargeUpdates::kBytesMin;
+}
+
 bool Partition::needs_half_merged(const Request& request) const {
   return (data_.is_half_merged(request.key) || reads_other_keys(request)) && !canary("half_merged_is_read");
 }
