@@ -374,6 +374,7 @@ void Partition::erase_all(storage::Batch& batch) {
   held_.rows.snapshots().close_all_of(id);
   held_.sizes.erase(id);
   data_.reset();
+  has_abandoned_merge_ = false;
   std::vector<storage::DeferredMeta> none;
   save_merge(batch.meta, none);
   changes.discard();

@@ -358,6 +358,7 @@ class Partition {
   std::set<Bytes> chunk_ends_;  // The row keys at which the merged chunks of the present sync have ended.
   bool dirty_ = true;
   bool half_merged_is_fresh_ = false;
+  bool has_abandoned_merge_ = false;  // A damaged row has ended a merge in steps, and the reset is still due.
   // This says which update the checkpoints hold for this partition.
   enum class SavedMerge : uint8_t { none, earlier, present } saved_merge_ = SavedMerge::none;
   Coordinator* coordinator_ = nullptr;

@@ -11,6 +11,9 @@ namespace {
 // mistake that sync for a full one.
 constexpr uint8_t kStateVersionPlain = 1, kStateVersion = 2;
 
+// This section says that a damaged row has ended a merge, which has left its keys incomplete.
+constexpr uint64_t kAbandonedSection = UINT32_MAX;
+
 struct PendingImage {
   Dot dot;
   Key key;
@@ -225,8 +228,8 @@ storage::MetaEncoder Partition::snapshot_state() const {
   state.entered = epochs.entered();
   state.learns_in = learns_in_;
   const crdt::Replica::UnfinishedMerge merge = data_.unfinished_merge();
-  state.is_half_merged = merge.update != nullptr && checkpoints_respect_merges();
-  state.merged_section = merge.section;
+  state.is_half_merged = (merge.update != nullptr && checkpoints_respect_merges()) || has_abandoned_merge_;
+  state.merged_section = has_abandoned_merge_ ? kAbandonedSection : merge.section;
   state.unmerged_parts = merge.left;
   state.ages = backlog.ages.groups();
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
@@ -289,6 +292,11 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   if (held_.deadlines.reload(id)) data_.read_time().note_dated();
   note_checkpoint(std::nullopt);
   changes.configure(node_.topology);
+  if (state.merged_section == kAbandonedSection) {
+    has_abandoned_merge_ = true;
+    if (!canary("abandoned_merge_is_forgotten")) held_.damaged.insert(id);
+    return ok();
+  }
   return state.is_half_merged ? resume_merge(state.merged_section, state.unmerged_parts) : ok();
 }
 

@@ -109,7 +109,8 @@ void Partition::merge_on() {
   storage::Batch batch = take_merge_step();
   if (work_.key_observer != nullptr && !data_.is_half_merged()) work_.key_observer->after_merge(*this, true);
   held_.rows.drain(batch);
-  if (held_.damaged.contains(id)) return data_.abandon_steps();  // The partition is fetched again.
+  has_abandoned_merge_ = held_.damaged.contains(id);
+  if (has_abandoned_merge_) return data_.abandon_steps();  // The partition is fetched again.
   if (!batch.empty()) journal_.commit(std::move(batch));
 }
 
