@@ -383,7 +383,7 @@ Result<uint64_t> Node::repair_time() {
 // Merges one step of a large update. After the last step, the work that waited for the key continues.
 void Node::merge_on() {
   next_merge_ = state_.now.monotonic + kMergeEvery;
-  if (disk_.checkpoint_runs() && !state_.store.disk_full()) {
+  if ((disk_.checkpoint_runs() || disk_.awaits_huge_update()) && !state_.store.disk_full()) {
     if (merged_in_checkpoint_ >= kMergedInCheckpointMax) return;
     merged_in_checkpoint_ += state_.clears.merged_a_step;
   }

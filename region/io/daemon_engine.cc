@@ -10,6 +10,7 @@
 #include "region/io/config/kept_users.h"
 #include "region/io/daemon_state.h"
 #include "region/io/os/clock.h"
+#include "region/io/os/large_pages.h"
 
 namespace atolldb::region {
 
@@ -94,6 +95,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.cross_slot_clients = [&daemon] { return daemon.resp->cross_slot_clients(); };
   config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
   config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
+  config.host.release_memory = release_freed_pages;
   config.host.idle_time = [&idle = daemon.idle_time] { return idle; };
   daemon.slow_log.set_limits(daemon.settings.slow_log);
   daemon.slow_log.set_listener(

@@ -94,6 +94,11 @@ std::optional<crdt::Hlc> WanPort::read_stamp(PartitionId partition,
   return crdt::Hlc::from_wall(held.data().lead().to_real(logged->wall_ms()));
 }
 
+std::optional<storage::LogPosition> WanPort::withheld() const {
+  const auto* huge = node_.work().huge_update.find(node_.state().now.monotonic);
+  return huge != nullptr ? std::optional(huge->at) : std::nullopt;
+}
+
 bool WanPort::read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) {
   const auto sendable = node_.peek(partition)->backlog.read(entry);
   if (!sendable) {

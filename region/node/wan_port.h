@@ -90,6 +90,7 @@ class WanPort final : public wan::Port {
   wan::LeafWeight weigh_leaf(PartitionId partition, uint32_t leaf, const crdt::DotSet& lacks,
                              size_t rows_max) override;
   void send(NodeNumber to, BytesView message) override;
+  std::optional<storage::LogPosition> withheld() const override;
   void relay(PartitionId partition, NodeNumber origin, BytesView message) override;
 
   // Records whether the message that the streams handle next came through another node of this region.

@@ -70,6 +70,8 @@ class Port {
   // Returns the timestamp of an entry, or nothing if its log segment is gone.
   virtual std::optional<crdt::Hlc> read_stamp(PartitionId partition,
                                               const storage::Outbox::Entry& entry) const = 0;
+  // Returns the position of an update that must not be sent yet, because the node is still copying it.
+  virtual std::optional<storage::LogPosition> withheld() const { return std::nullopt; }
   // Reads the delta of an entry. If its log segment is gone, marks the entry as lost and returns false.
   virtual bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry,
                                  Bytes& delta) = 0;

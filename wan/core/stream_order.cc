@@ -77,6 +77,8 @@ Bytes Streams::read_batch(PartitionId partition, const std::vector<uint64_t>& se
     batch.held = crdt::minus(crdt::minus(of_region(all, port_.region()), crdt::floors_of(all)),
                              port_.confirmed(partition));
   }
+  // Only the last delta can be large, and a growing buffer would copy it once more.
+  if (deltas.back().size() > kBatchBytes) out.reserve(deltas.back().size() + 2 * kBatchBytes);
   encode(batch, out, port_.dot_form());
   return out;
 }

@@ -164,11 +164,12 @@ void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
   if (!syncs_.empty() && syncs_.holds({partition, port_.region_of(sending.target)})) return;
   const auto& committed = port_.committed(partition);
   const auto& outbox = port_.outbox(partition);
+  const auto may_leave = [&, withheld = port_.withheld()](const auto& entry) {
+    return committed.contains(entry.dot) && entry.at != withheld;
+  };
   for (;;) {
     std::vector<uint64_t> sequences;
-    sending.stream.take(
-        now_.monotonic, outbox, kBatchBytes, [&](const auto& entry) { return committed.contains(entry.dot); },
-        sequences);
+    sending.stream.take(now_.monotonic, outbox, kBatchBytes, may_leave, sequences);
     if (sequences.empty()) return;
     if (sequences != last.sequences) {
       last.batch = read_batch(partition, sequences, false);

@@ -48,8 +48,8 @@ Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers)
   const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
   // The node streams only count up to W, and a fold has more dots than its number could stand for.
   const auto has_own_quorum = [](const PendingAnswer& answer) { return answer.copies > 0 || answer.to.weak; };
-  const bool may_stream =
-      std::ranges::none_of(answers, has_own_quorum) && (delta == nullptr || !(*delta)->fold);
+  const bool may_stream = std::ranges::none_of(answers, has_own_quorum) &&
+                          (delta == nullptr || (!(*delta)->fold && !replicator_.awaits_own_log(update.dot)));
   if (!replicator_.send_newest(update.dot, update.entry, update.hints, may_stream))
     work.effects.logged(term_.node.store.log_end(), partition.id, update.dot);
   for (PendingAnswer& answer : answers) {

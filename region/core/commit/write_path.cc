@@ -402,17 +402,21 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
       delta.after.join(*before);
   term_.work.counted.conflicts_dropped += crdt::bound_journal(partition.data(), delta);
   if (node.topology.placement.by_slots) add_clock(delta, partition.data().clock());
-  Bytes bytes = crdt::encode(delta, node.compatibility.dot_form());
-  if (bytes.size() > limit_of(SizeLimit::update_bytes, crdt::kDeltaBytesMax))
+  size_t packed_bytes = 0;
+  for (const crdt::PackedItems& block : delta.packed) packed_bytes += block.bytes.size();
+  if (packed_bytes >= node.clears.huge_bytes_min) node.host.release_memory();
+  const size_t bytes_max = limit_of(SizeLimit::update_bytes, crdt::kDeltaBytesMax);
+  Bytes bytes = packed_bytes > bytes_max ? Bytes() : crdt::encode(delta, node.compatibility.dot_form());
+  if (bytes.size() > bytes_max)
     if (const size_t dropped = crdt::drop_surplus_records(delta); dropped > 0) {
       term_.work.counted.conflicts_dropped += dropped;
       bytes = crdt::encode(delta, node.compatibility.dot_form());
     }
   delta.packed.clear();  // The merge reads these items from the bytes.
-  if (bytes.size() > limit_of(SizeLimit::update_bytes, crdt::kDeltaBytesMax))
+  if (const size_t size = std::max(bytes.size(), packed_bytes); size > bytes_max)
     return {Errc::too_large,
-            "the update of the key '" + printable_name(delta.key.bytes()) + "' has " +
-                std::to_string(bytes.size()) + " bytes including the values that it overwrites; at most " +
+            "the update of the key '" + printable_name(delta.key.bytes()) + "' has " + std::to_string(size) +
+                " bytes including the values that it overwrites; at most " +
                 std::to_string(crdt::kDeltaBytesMax) + " are allowed: send it in smaller parts"};
   // An unreadable update would stop every replica at every restart. Writes to a key that still stores expired
   // values are rare and have the most intricate encoding, so they are decoded once as a check.

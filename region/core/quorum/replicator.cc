@@ -15,7 +15,8 @@ constexpr size_t kPumpBytes = 512U << 10;
 // This window is divided by the number of partitions in which a returned node lags. With full windows,
 // the replies to that node's clients would queue behind seconds of old updates.
 constexpr uint64_t kCatchUpWindowBytes = 1U << 20, kCatchUpShareBytesMin = 4U << 10;
-constexpr size_t kAppendFixedBytes = 96;  // an Append's size without its request id and its delta
+constexpr size_t kAppendFixedBytes = 96;              // an Append's size without its request id and its delta
+constexpr size_t kLargeAppendSpareBytes = 64U << 10;  // A frame that outgrows its memory would be copied.
 constexpr size_t kSharedAppendBytesMax = 2048;
 }  // namespace
 
@@ -42,6 +43,12 @@ bool Replicator::send_newest(const Dot& dot, const Entry& entry, const SetHints&
   for (Follower& follower : term_.quorum.followers())
     if (std::ranges::count(copies, follower.node, &NodeStreams::Copy::node) == 0) pump(follower, &newest);
   return !copies.empty();
+}
+
+bool Replicator::awaits_own_log(const Dot& dot) const {
+  const HugeUpdate::Logged* huge = term_.work.huge_update.find(term_.now());
+  return huge != nullptr && huge->partition == term_.partition.id && huge->dot == dot &&
+         term_.node.journal.durable <= huge->at && !canary("huge_update_leaves_early");
 }
 
 // `number` is 0 for a follower outside the lane.
@@ -99,7 +106,8 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   sequences_.clear();
   const bool gets_all = follower.rings != 0 || canary("learners_get_all");
   const auto may_leave = [&](const Backlog::Entry& entry) {
-    return gets_all || term_.partition.commits.committed().contains(entry.dot);
+    return (gets_all || term_.partition.commits.committed().contains(entry.dot)) &&
+           !awaits_own_log(entry.dot);
   };
   follower.stream.take(term_.now(), backlog, kPumpBytes, may_leave, sequences_);
   if (sequences_.empty()) return;
@@ -107,7 +115,7 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   std::vector<std::pair<uint64_t, Backlog::Sendable>> read;
   read.reserve(sequences_.size());
   for (const uint64_t sequence : sequences_) {
-    if (auto sendable = backlog.read(backlog.at(sequence)))
+    if (auto sendable = backlog.borrow(backlog.at(sequence)))
       read.emplace_back(sequence, std::move(*sendable));
     else
       backlog.lose(backlog.at(sequence));  // The log no longer has the update, so only a sync can send it.
@@ -122,7 +130,8 @@ void Replicator::pump(Follower& follower, Newest* newest) {
     if (sendable.record.verdict != Verdict::none) bytes += sendable.record.request_id.size();
     if (bytes < term_.node.clears.append_bytes_max && sequence != read.back().first) continue;
     append.before = earlier.up_to(sequence);
-    term_.work.out.send(follower.node, append);
+    term_.work.out.send(follower.node, append,
+                        bytes < LargeUpdates::kBytesMin ? 0 : bytes + kLargeAppendSpareBytes);
     append.entries.clear();
     bytes = 0;
   }

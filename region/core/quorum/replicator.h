@@ -33,6 +33,8 @@ class Replicator {
   // Sends the newest update of the backlog, which is `entry` with `dot`, to all replicas that are up. Returns
   // whether the node streams count the update's votes, including that of this node's log.
   bool send_newest(const Dot& dot, const Entry& entry, const SetHints& hints, bool may_stream);
+  // Returns whether the update is huge, and may not be sent because the log still has a copy in memory.
+  bool awaits_own_log(const Dot& dot) const;
   // Sends the follower as much of what it lacks as its window allows. Requires: the lane is closed.
   void pump(Follower& follower) { pump(follower, nullptr); }
   // Restarts a stalled stream, and asks for a sync if the backlog no longer has what the follower lacks.

@@ -367,16 +367,17 @@ void NodeDisk::log_time() {
   journal_.commit_hearsay({.records = {to_bytes(clocks_)}});
 }
 
+// The update itself takes the log's room until it is written. Any other lack of room needs the checkpoint.
+bool NodeDisk::awaits_huge_update() const {
+  const HugeUpdate::Logged* huge = work_.huge_update.find(node_.now.monotonic);
+  if (huge == nullptr || !partitions_.all().contains(huge->partition)) return false;
+  if (journal_.durable <= huge->at) return !node_.store.disk_full(storage::Room::plenty);
+  return node_.store.has_room() &&
+         !partitions_.all().at(huge->partition)->commits.committed().contains(huge->dot);
+}
+
 bool NodeDisk::is_checkpoint_due() const {
-  if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
-  // A checkpoint would copy a large pending update three times, and the update's commit is usually near.
-  constexpr size_t kLargePendingBytes = 4U << 20;
-  const auto awaits_commit = [](const auto& one) {
-    return one.second->conditional.pending_bytes() > kLargePendingBytes;
-  };
-  if (work_.large_updates.rows(node_.now.monotonic) > 0 && node_.store.has_room() &&
-      std::ranges::any_of(partitions_.all(), awaits_commit))
-    return false;
+  if (checkpoint_runs_ || !node_.store.wants_checkpoint() || awaits_huge_update()) return false;
   // Older programs could not finish a half-merged update, and have to replay it from the log.
   return node_.held.half_merged.empty() || compatibility_.allows(Feature::packed_items) ||
          !checkpoints_respect_merges();
@@ -402,6 +403,7 @@ bool NodeDisk::checkpoint(std::vector<storage::Batch::Change>&& meta) {
   const auto indexed = index_outboxes(meta);
   if (!journal_.store.begin_checkpoint(std::move(meta), std::move(states))) return false;
   checkpoint_runs_ = true;
+  work_.huge_update.note_checkpoint_begun();
   if (indexed) outbox_index_.written(*indexed);
   for (auto& [id, partition] : partitions_.all()) partition->note_checkpoint(indexed);
   return true;

@@ -35,11 +35,16 @@ class NodeDisk {
 
   Status recover();
 
+  // Returns whether checkpoints wait until the followers have received a huge update.
+  bool awaits_huge_update() const;
   bool is_checkpoint_due() const;
   // Begins the due checkpoint, which also stores `meta`. Returns false if the store has failed.
   bool checkpoint(std::vector<storage::Batch::Change>&& meta);
   bool checkpoint_runs() const { return checkpoint_runs_; }
-  void note_checkpoint_done() { checkpoint_runs_ = false; }
+  void note_checkpoint_done() {
+    checkpoint_runs_ = false;
+    work_.huge_update.note_checkpoint_done();
+  }
 
   const EventFlagsRecord& event_flags() const { return event_flags_; }
   // Logs the record, and keeps it in all later checkpoints. Requires: the store has a reserve.

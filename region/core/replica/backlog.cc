@@ -32,6 +32,20 @@ std::optional<Backlog::Sendable> Backlog::read(storage::LogPosition at) const {
   return with_verdict(std::move(out), at);
 }
 
+std::optional<Backlog::Sendable> Backlog::borrow(const Entry& entry) const {
+  std::optional<Sendable> out = read(entry);
+  if (!out || out->record.delta.size() < node_.clears.huge_bytes_min || out->outcome) return out;
+  const ConditionalWrites::Pending* pending = conditional_.find_pending(entry.dot);
+  const Bytes* held = pending != nullptr ? &pending->delta : data_.unfinished_merge().update.get();
+  DeltaRecord& record = out->record;
+  if (held == nullptr || *held != record.delta || !record.sum_before.empty()) return out;
+  out->request_id = std::make_unique<Bytes>(record.request_id);
+  record.request_id = *out->request_id;
+  record.delta = *held;
+  Bytes().swap(out->record_bytes);
+  return out;
+}
+
 std::optional<crdt::Hlc> Backlog::read_stamp(const Entry& entry) const {
   const auto bytes = store_.read_log(newest(entry.dot, entry.at));
   if (!bytes) return std::nullopt;

@@ -32,7 +32,7 @@ class Backlog : public storage::Outbox {
   // An update as read from its newest log record. The views in `record` point into the two other fields.
   struct Sendable {
     Bytes record_bytes;
-    std::unique_ptr<Bytes> outcome;
+    std::unique_ptr<Bytes> outcome, request_id;
     DeltaRecord record;
     // Returns the entry to send to a replica of this region. The epoch is omitted if `message` implies it.
     region::Entry entry(const Epoch& message = {}) const {
@@ -49,6 +49,9 @@ class Backlog : public storage::Outbox {
   // These two return nothing if the log no longer has the update.
   std::optional<Sendable> read(const Entry& entry) const { return read(newest(entry.dot, entry.at)); }
   std::optional<Sendable> read(storage::LogPosition at) const;
+  // Works like read(), but refers to the partition's copy of a huge update. The result is valid only until
+  // the partition changes.
+  std::optional<Sendable> borrow(const Entry& entry) const;
   // Unlike read(), this does not count a large update as being on its way, which would delay failovers.
   std::optional<crdt::Hlc> read_stamp(const Entry& entry) const;
 

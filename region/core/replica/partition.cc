@@ -110,6 +110,9 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
                      entry.delta,  entry.verdict,
                      entry.judged, entry.sum_before};
   if (is_held && canary("verdict_without_epoch")) record.verdict = held->second.verdict;
+  const bool is_huge = entry.delta.size() >= node_.clears.huge_bytes_min &&
+                       delta.rows() >= node_.clears.huge_rows_min && crdt::has_packed_items(entry.delta);
+  if (is_huge) node_.host.release_memory();
   storage::Batch batch;
   batch.from_reserve = from_reserve;
   batch.records.emplace_back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
@@ -123,6 +126,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const bool fresh =
       !is_held && record.verdict == Verdict::none && is_fresh(delta.dot(), record.epoch, record.stamp);
   raise_stamp(entry.stamp);
+  const storage::LogPosition huge_at = is_huge ? log_huge(delta.dot(), batch) : storage::LogPosition();
   if (!waits) {
     if (is_held) conditional.remove(held);
     apply(delta, entry.stamp, Receipts::kept_of(entry.request_id, record.verdict), fresh, batch, entry.delta);
@@ -130,7 +134,8 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   }
   if (canary("feed_indexes_when_logged") && waits && changes.is_on()) changes.add_before_merge(delta, stamp_);
   // The temporary frees the record before a pending write is copied.
-  const storage::LogPosition at = journal_.commit(storage::Batch(std::move(batch)));
+  storage::LogPosition at = journal_.commit(storage::Batch(std::move(batch)));
+  if (is_huge) at = huge_at;
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   if (promises) epochs.note_promise_logged(node_.store.log_end());
   backlog.add({delta.dot(), at, bytes, record.verdict != Verdict::none, 0});

@@ -320,6 +320,7 @@ class Partition {
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,
                   BytesView found_items = {});
   void merge_in_portions(const crdt::Delta& delta, BytesView encoded, bool fresh);
+  storage::LogPosition log_huge(const Dot& dot, storage::Batch& batch);
   storage::Batch take_merge_step();
   Status resume_merge(uint64_t section, uint64_t left);
   Status commit_replayed_merge(storage::Batch&& batch);

@@ -93,6 +93,14 @@ void Partition::merge_in_portions(const crdt::Delta& delta, BytesView encoded, b
     note_dropped_items(node_, id);
 }
 
+// Logs and frees the batch's record before the merge copies the update. The batch then takes the rows.
+storage::LogPosition Partition::log_huge(const Dot& dot, storage::Batch& batch) {
+  const storage::LogPosition at = journal_.commit(std::exchange(batch, {}));
+  batch.continues = true;
+  work_.huge_update.note_logged(node_.now.monotonic, {id, dot, at});
+  return at;
+}
+
 storage::Batch Partition::take_merge_step() {
   storage::Batch batch;
   batch.continues = true;

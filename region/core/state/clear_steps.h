@@ -30,6 +30,8 @@ struct ClearSteps {
   size_t spilled_from_bytes = 2U << 20;  // A partition's snapshot then moves its earlier rows to the store.
   // A sync waits this long for missing followers. Self-healing usually begins after ten minutes.
   Duration sync_postponed_max = Duration::seconds(900);
+  // A packed update is huge if it reaches both sizes (huge_update.h). Its rows extend the timeouts.
+  size_t huge_bytes_min = 8U << 20, huge_rows_min = 200'000;
 };
 
 }  // namespace atolldb::region

@@ -51,6 +51,8 @@ struct Host {
   };
   // Returns how long the event loop has waited for events in total. Moves of partitions use that capacity.
   std::function<Duration()> idle_time = [] { return Duration{}; };
+  // Returns freed memory to the system at once, because a huge update is about to be copied.
+  std::function<void()> release_memory = [] {};
   // Returns whether the topology file with which the node would start on an empty disk lists no peer.
   std::function<bool()> start_file_has_one_node = [] { return false; };
   // Returns what is wrong with the node's TLS certificate, or an empty string.

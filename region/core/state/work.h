@@ -14,6 +14,7 @@
 #include "region/core/state/conflict_counts.h"
 #include "region/core/state/disk_shares.h"
 #include "region/core/state/effects.h"
+#include "region/core/state/huge_update.h"
 #include "region/core/state/kept_replies.h"
 #include "region/core/state/large_answers.h"
 #include "region/core/state/node_streams.h"
@@ -96,6 +97,7 @@ struct Work {
   GrantObserver* grant_observer = nullptr;  // This is set only in a cluster of several regions.
   KeptReplies kept_replies;
   LargeUpdates large_updates;  // the large updates that this node holds
+  HugeUpdate huge_update;
   // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.
   std::weak_ptr<const KeyBatch> large_draft;
   SessionStamps sessions;

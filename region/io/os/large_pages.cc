@@ -52,10 +52,16 @@ void use_large_pages() {
   mallctl(name.c_str(), nullptr, nullptr, &now, sizeof now);
 }
 
+void release_freed_pages() {
+  const std::string name = "arena." + std::to_string(MALLCTL_ARENAS_ALL) + ".purge";
+  if (mallctl != nullptr) mallctl(name.c_str(), nullptr, nullptr, nullptr, 0);
+}
+
 }  // namespace atolldb::region
 
 #else
 
 void atolldb::region::use_large_pages() {}
+void atolldb::region::release_freed_pages() {}
 
 #endif

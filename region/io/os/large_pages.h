@@ -12,4 +12,8 @@ namespace atolldb::region {
 // Nothing happens without jemalloc, or if the huge pages of the system are larger than a value.
 void use_large_pages();
 
+// Returns the freed small pages to the system now, instead of within a second. Large values cannot reuse
+// them.
+void release_freed_pages();
+
 }  // namespace atolldb::region
