@@ -17,6 +17,7 @@
 
 #include "tests/wan/name_server.h"
 #include "tests/wan/transport_rig.h"
+#include "wan/io/frame.h"
 
 namespace atolldb::wan {
 namespace {
@@ -100,6 +101,20 @@ TEST_CASE("transport: empty, binary and largest frames arrive whole", "[wan]") {
   for (const auto& frame : frames) REQUIRE(a.send(b, frame));
   REQUIRE(eventually({&a, &b}, [&] { return b.received.size() == frames.size(); }));
   for (size_t i = 0; i < frames.size(); ++i) CHECK((b.received[i].frame == frames[i]));
+}
+
+TEST_CASE("transport: the peer reads parts, a split frame arrives whole and in order", "[wan]") {
+  const Cluster cluster({1, 1});
+  Process a(cluster, 1), b(cluster, 2);
+  REQUIRE(connected(a, b));
+  REQUIRE(b.send(a, "hello"));
+  REQUIRE(eventually({&a, &b}, [&] { return !a.received.empty(); }));
+  std::string large(kUnsplitFrameBytesMax + 7, 'x');
+  for (size_t i = 0; i < large.size(); i += 4'001) large[i] = static_cast<char>(i);
+  REQUIRE((a.send(b, large) && a.send(b, "after")));
+  REQUIRE(eventually({&a, &b}, [&] { return b.received.size() == 2; }));
+  CHECK((b.received[0].frame == large));
+  CHECK(b.transport().stats().bytes_received == a.transport().stats().bytes_sent);
 }
 
 TEST_CASE("transport: frame over the limit, refused at the sender and the link lives on", "[wan]") {

@@ -1,6 +1,6 @@
 #pragma once
 // The envelope of every frame between nodes (docs/internals/formats/transport.md): version, kind, then the
-// body, which belongs to the cores. One frame is one ZeroMQ message of one part.
+// body, which belongs to the cores. One frame is one ZeroMQ message.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,6 +25,10 @@ enum class FrameKind : uint8_t {
 
 // A node that reads compressed frames begins the ZeroMQ routing ids of its connections with this.
 inline constexpr BytesView kReadsCompressed = "zstd1:";
+// A node that also reads frames of several parts begins its routing ids with this.
+inline constexpr BytesView kReadsParts = "zstd1:parts1:";
+// ZeroMQ copies each part twice to encrypt it. A frame of more than one largest value is therefore split.
+inline constexpr size_t kUnsplitFrameBytesMax = 20U << 20, kFramePartBytes = 1U << 20;
 
 struct FrameHead {
   uint8_t version = kFrameVersion;

@@ -39,10 +39,10 @@ void set_client_options(ZmqSocket& socket, const std::string& peer_public, const
   socket.set(ZMQ_RECONNECT_IVL, kReconnectMs);
 }
 
-// What a frame takes on the wire: CURVE's MESSAGE command (RFC 26) in a ZMTP frame (RFC 23).
-uint64_t wire_bytes(size_t frame_bytes) {
+// Returns the size of a part on the wire: CURVE's MESSAGE command (RFC 26) in a ZMTP frame (RFC 23).
+uint64_t wire_bytes(size_t part_bytes) {
   constexpr size_t kCurveBytes = 33, kShortHeadBytes = 2, kLongHeadBytes = 9;
-  const size_t body = kCurveBytes + kFrameHeadBytes + frame_bytes;
+  const size_t body = kCurveBytes + part_bytes;
   return body + (body <= UINT8_MAX ? kShortHeadBytes : kLongHeadBytes);
 }
 
@@ -83,18 +83,29 @@ Result<std::unique_ptr<PeerLink>> PeerLink::open(void* context, const std::strin
   return link;
 }
 
-bool PeerLink::send(BytesView frame, FrameKind kind) {
+// ZeroMQ delivers all parts or none, and refuses a later part only if the connection has ended.
+bool PeerLink::send(BytesView frame, FrameKind kind, bool may_split) {
   if (queued_->load() + frame.size() > kQueueBytesMax) return false;
-  zmq_msg_t message;
   const char head[kFrameHeadBytes] = {kFrameVersion, static_cast<char>(kind)};
-  init_counted(&message, std::string_view(head, sizeof head), frame, queued_);
-  const auto give = [&] { return zmq_msg_send(&message, socket_.handle(), ZMQ_DONTWAIT); };
+  const size_t each = may_split && frame.size() > kUnsplitFrameBytesMax ? kFramePartBytes : frame.size();
+  bool is_sent = send_part({head, sizeof head}, frame.substr(0, each), each < frame.size());
+  for (size_t at = each; is_sent && at < frame.size(); at += each)
+    is_sent = send_part({}, frame.substr(at, each), at + each < frame.size());
+  return is_sent;
+}
+
+bool PeerLink::send_part(BytesView head, BytesView body, bool has_more) {
+  zmq_msg_t message;
+  init_counted(&message, head, body, queued_);
+  const auto give = [&] {
+    return zmq_msg_send(&message, socket_.handle(), ZMQ_DONTWAIT | (has_more ? ZMQ_SNDMORE : 0));
+  };
   int rc = retry(give);
   // A non-blocking send may decide on old news: ZeroMQ looks at what its I/O thread has to say only every
   // millisecond or so. Asking for the events makes it look.
   if (rc < 0 && zmq_errno() == EAGAIN && (socket_.events() & ZMQ_POLLOUT) != 0) rc = retry(give);
   if (rc < 0) zmq_msg_close(&message);
-  if (rc >= 0) backlog_.add(wire_bytes(frame.size()));
+  if (rc >= 0) backlog_.add(wire_bytes(head.size() + body.size()));
   return rc >= 0;
 }
 

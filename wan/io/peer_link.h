@@ -44,7 +44,7 @@ class PeerLink {
   ~PeerLink();
 
   // Never blocks. False: not connected, or the queue is full; the frame is gone.
-  bool send(BytesView frame, FrameKind kind = FrameKind::node);
+  bool send(BytesView frame, FrameKind kind = FrameKind::node, bool may_split = false);
   // The next thing that has happened. After all but `up` the link is of no more use.
   std::optional<Event> next_event();
   // How long the oldest unacknowledged byte has waited, if the connection is making progress.
@@ -54,6 +54,7 @@ class PeerLink {
   void set_linger(int milliseconds) { socket_.set(ZMQ_LINGER, milliseconds); }
 
  private:
+  bool send_part(BytesView head, BytesView body, bool has_more);
   PeerLink(ZmqSocket socket, ZmqSocket monitor);
 
   ZmqSocket monitor_, socket_;  // the socket goes first

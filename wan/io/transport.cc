@@ -82,8 +82,8 @@ class ZmqTransport final : public Transport {
     std::unique_ptr<PeerLink> link;  // null between two tries
     BypassLink bypass;
     bool up = false, finding = false;
-    bool reads_compressed = false;  // The routing id of the peer's last frame says this.
-    Instant due{INT64_MIN};         // while the link is down: when to retry, or when the attempt times out
+    bool reads_compressed = false, reads_parts = false;  // The routing id of the last frame says this.
+    Instant due{INT64_MIN};  // while the link is down: when to retry, or when the attempt times out
     Duration pause = kPause;
     Instant changed{INT64_MIN};  // when the link last came up or went down, or else was first tried
     int inbound_fd = -1;         // the socket on which the peer's last frame arrived
@@ -242,7 +242,7 @@ void ZmqTransport::take_addresses(Instant now) {
 }
 
 void ZmqTransport::connect(Instant now, Peer& peer, const sockaddr_storage& address) {
-  const Bytes route = compression_ ? Bytes(kReadsCompressed) + std::to_string(random_.next()) : Bytes();
+  const Bytes route = compression_ ? Bytes(kReadsParts) + std::to_string(random_.next()) : Bytes();
   auto link = PeerLink::open(context_, topology::endpoint_of(address), peer.node.public_key, keys_, route);
   if (!link) return end(now, peer, link.error().message);
   peer.link = std::move(*link);
@@ -339,7 +339,7 @@ void ZmqTransport::send_copy(Instant now, NodeNumber to, Bytes&& frame) {
 
 bool ZmqTransport::transmit(Peer& peer, BytesView frame, FrameKind kind) {
   if (kind == FrameKind::copy) return peer.bypass.send(frame);
-  if (peer.link && peer.link->send(frame, kind)) return true;
+  if (peer.link && peer.link->send(frame, kind, peer.reads_parts && kind == FrameKind::node)) return true;
   ++stats_.dropped;
   if (kind != FrameKind::node) end_stream(peer);
   return false;
@@ -382,17 +382,12 @@ bool ZmqTransport::receive_one(Instant now, std::vector<Received>& frames) {
   Message route;
   if (!route.receive(router_.handle())) return false;
   Message message;
-  if (!route.more() || !message.receive(router_.handle())) return true;
-  if (!message.more()) {
-    take_frame(now, route.bytes(), message, frames);
-    return true;
-  }
-  while (message.more() && message.receive(router_.handle())) continue;
-  if (Peer* peer = find_sender(message)) refuse_frame(now, *peer, "problem=\"a message of several parts\"");
+  if (route.more() && message.receive(router_.handle())) take_frame(now, route.bytes(), message, frames);
   return true;
 }
 
 void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, std::vector<Received>& frames) {
+  auto frame = message.more() ? join_parts(message, router_.handle(), kPeerFrameBytesMax) : std::nullopt;
   Peer* peer = find_sender(message);
   // The sender's key was replaced while it was connected, or the connection has no user id, because ZeroMQ
   // admits connections unauthenticated while no ZAP handler runs. The frame is dropped in both cases.
@@ -400,11 +395,13 @@ void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, st
     ++stats_.invalid;
     return;
   }
+  if (message.more() && !frame) return refuse_frame(now, *peer, "problem=\"a message of several parts\"");
   const auto head = read_head(message.bytes());
   const bool is_copy = head && head->kind == static_cast<uint8_t>(FrameKind::copy);
   if (!is_copy) {
     note_source(now, *peer, message.source_fd());
     peer->reads_compressed = route.starts_with(kReadsCompressed);
+    peer->reads_parts = route.starts_with(kReadsParts);
   }
   if (!head) return refuse_frame(now, *peer, "problem=\"too short for a head\"");
   const auto kind = is_copy ? FrameKind::node : static_cast<FrameKind>(head->kind);
@@ -414,15 +411,14 @@ void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, st
                         "problem=\"another protocol version\" found=" + std::to_string(head->version) + "/" +
                             std::to_string(head->kind) + " expected=" + std::to_string(kFrameVersion) + "/1");
   const BytesView body = message.bytes().substr(kFrameHeadBytes);
-  std::optional<Bytes> frame =
-      unpack(now, *peer, kind, body);  // even on a cut link, to keep the compression stream intact
+  if (!frame) frame = unpack(now, *peer, kind, body);  // A cut link keeps its compression stream, too.
   if (!frame) return;
   if (cut(*peer)) {
     ++stats_.dropped;
     return;
   }
   ++stats_.frames_received;
-  stats_.bytes_received += body.size();
+  stats_.bytes_received += message.more() ? frame->size() : body.size();
   stats_.plain_bytes_received += frame->size();
   frames.push_back({peer->node.number, std::move(*frame)});
 }

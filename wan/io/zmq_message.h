@@ -3,8 +3,12 @@
 
 #include <zmq.h>
 
+#include <deque>
+#include <optional>
+
 #include "crdt/base/bytes.h"
 #include "crdt/base/retry.h"
+#include "wan/io/frame.h"
 
 namespace atolldb::wan {
 
@@ -31,5 +35,27 @@ class Message {
  private:
   mutable zmq_msg_t message_;  // ZeroMQ's getters take it as not const
 };
+
+// Receives the parts that follow `first`, and returns the body of their frame. Returns nothing unless they
+// are an uncompressed frame of at most `bytes_max` that PeerLink has split.
+inline std::optional<Bytes> join_parts(const Message& first, void* socket, size_t bytes_max) {
+  bool is_valid =
+      first.bytes().size() == kFrameHeadBytes + kFramePartBytes && read_head(first.bytes()) == FrameHead{};
+  size_t bytes = kFramePartBytes;
+  std::deque<Message> rest;
+  for (bool has_more = true; has_more;) {
+    if (!rest.emplace_back().receive(socket)) return std::nullopt;
+    has_more = rest.back().more();
+    bytes += rest.back().bytes().size();
+    is_valid = is_valid && bytes <= bytes_max && (!has_more || rest.back().bytes().size() == kFramePartBytes);
+    if (!is_valid) rest.clear();
+  }
+  if (!is_valid) return std::nullopt;
+  Bytes body;
+  body.reserve(bytes);
+  body += first.bytes().substr(kFrameHeadBytes);
+  for (const Message& part : rest) body += part.bytes();
+  return body;
+}
 
 }  // namespace atolldb::wan
