@@ -101,6 +101,12 @@ TEST_CASE("large copies: a result needs portions, it is stored whole or refused 
     CHECK_THAT(world.call(words),
                Catch::Matches("-TOOLARGE .*key '(copy|source)' exceeds the 2200000 items.*\r\n"));
   }
+  {
+    const LoweredLimit bytes(SizeLimit::read_bytes, 12'000), items(SizeLimit::taken_items, 1);
+    CHECK_THAT(world.call({"ZINTERSTORE", "copy", "2", "source", "source"}), Catch::Contains("112 MiB"));
+    for (const char* command : {"ZPOPMIN", "ZRANDMEMBER"})
+      CHECK_THAT(world.call({command, "source", "2"}), Catch::EndsWith("(key 'source')\r\n"));
+  }
   CHECK(world.call({"GET", "copy"}) == "$3\r\nold\r\n");
   world.client.on_request = [](const region::Request& request) { CHECK(request.op != region::Op::zreplace); };
   CHECK(world.call({"ZRANGESTORE", "copy", "source", "0", "-1"}) == ":4200\r\n");

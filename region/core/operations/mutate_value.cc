@@ -15,6 +15,7 @@
 #include "region/core/replica/partition.h"
 #include "region/request/arguments.h"
 #include "region/request/dispatch.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_resolve.h"
 
@@ -46,8 +47,9 @@ Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, c
   return data.del(request.key, dot, stamp);
 }
 
-Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
-                                    crdt::Hlc stamp) {
+namespace {
+Result<crdt::Mutation> call_write_handler(crdt::Replica& data, const Request& request, const Dot& dot,
+                                          crdt::Hlc stamp) {
   if (has_condition(request) && !has_trait(request.op, op_table::kTakesCondition))
     return takes_no_condition(request.op);
   if (!has_condition(request) && !has_right_arguments(request)) return wrong_arguments(request);
@@ -56,6 +58,18 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
             "operation " + std::to_string(static_cast<int>(request.op)) + kUnknownOperation};
   };
   return call_handler<OpSite::value, OpEffect::write>(request.op, unknown, data, request, dot, stamp);
+}
+}  // namespace
+
+Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
+                                    crdt::Hlc stamp) {
+  Result<crdt::Mutation> mutation = call_write_handler(data, request, dot, stamp);
+  if (!mutation && mutation.error().code == Errc::too_large) {
+    Error error = mutation.error();
+    name_key_in(error.message, request.key.bytes());
+    mutation = std::move(error);
+  }
+  return mutation;
 }
 
 Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition, const Request& request,

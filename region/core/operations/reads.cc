@@ -9,6 +9,7 @@
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/dispatch.h"
+#include "region/request/limit_errors.h"
 
 namespace atolldb::region {
 
@@ -47,9 +48,12 @@ bool is_whole_and_compact(const Response& page) {
 }
 
 Response read_value(crdt::Replica& data, const Request& request) {
-  if (!has_right_arguments(request)) return rejected(wrong_arguments(request));
   const auto otherwise = [] { return rejected(needs_coordinator()); };
-  return call_handler<OpSite::value, OpEffect::read>(request.op, otherwise, data, request);
+  Response response = has_right_arguments(request)
+                          ? call_handler<OpSite::value, OpEffect::read>(request.op, otherwise, data, request)
+                          : rejected(wrong_arguments(request));
+  if (response.code == Errc::too_large) name_key_in(response.message, request.key.bytes());
+  return response;
 }
 
 Response execute_read(const NodeState& node, Partition& partition, const Request& request, Bytes* memory) {

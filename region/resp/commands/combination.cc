@@ -11,7 +11,6 @@
 namespace atolldb::resp {
 namespace {
 
-constexpr size_t kCombinedBytesMax = 64U << 20;
 constexpr int64_t kLimitedPageMin = 32, kWindowGrowth = 4;
 constexpr auto kWholeSourceMax = static_cast<int64_t>(region::kRangePageMembers);
 
@@ -110,9 +109,9 @@ bool Combination::take(std::vector<Response>&& responses) {
   }
   add_candidates();
   if (!is_adding_) advance();
-  if (result_bytes_ <= limit_of(SizeLimit::combined_bytes, kCombinedBytesMax)) return true;
+  if (result_bytes_ <= limit_of(SizeLimit::combined_bytes, c_.read_bytes_max())) return true;
   c_.reply.error(Failure(ErrorCode::too_large, "the members of the result have more than " +
-                                                   std::to_string(kCombinedBytesMax) + " bytes together"));
+                                                   std::to_string(c_.read_bytes_max()) + " bytes together"));
   return false;
 }
 

@@ -93,10 +93,12 @@ class Hits {
 
   bool is_complete() const { return search_.takes_any && hits_.size() == search_.count; }
   size_t members_max() const { return search_.destination ? KeySize::kItemsMax : region::kElementsMax; }
+  size_t bytes_max() const {
+    return search_.destination ? Conversation::kStoredBytesMax : Conversation::kAnswerBytesMax;
+  }
   size_t size() const { return hits_.size(); }
   bool is_too_large() const {
-    return hits_.size() > limit_of(SizeLimit::search_results, members_max()) ||
-           bytes_ > Conversation::kAnswerBytesMax;
+    return hits_.size() > limit_of(SizeLimit::search_results, members_max()) || bytes_ > bytes_max();
   }
 
   void add_page(std::vector<Bytes>& pairs) {
@@ -190,7 +192,8 @@ Routine run_search(Conversation& c, Result<Search> parsed) {
     if (hits.is_too_large())
       co_return c.reply.error(
           Failure(ErrorCode::too_large, "the search finds more than " + std::to_string(hits.members_max()) +
-                                            " members, or more than 64 MiB, in the key '" +
+                                            " members, or more than " +
+                                            std::to_string(hits.bytes_max() >> 20) + " MiB, in the key '" +
                                             printable_name(search.key) + "'; use COUNT or a smaller area"));
     skipped = members == kPageMembers || !page.value.empty() ? skipped + members : 0;
     if (skipped == 0) ++range;

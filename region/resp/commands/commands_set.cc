@@ -51,6 +51,7 @@ Combination::Query query_of_sets(const Conversation& c, SetOperation how, size_t
 // With `store`, the command's first key is the destination.
 Routine combine(Conversation& c, Combination::Query query, bool store) {
   const bool only_counts = query.only_counts;
+  c.stores_result = store;
   Combination combination(c, std::move(query));
   while (!combination.has_ended())
     if (!combination.take(co_await c.ask_all(combination.next()))) co_return;

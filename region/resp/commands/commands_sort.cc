@@ -8,6 +8,7 @@
 #include <deque>
 #include <set>
 
+#include "crdt/base/printable.h"
 #include "region/request/arguments.h"
 #include "region/resp/commands/item_pages.h"
 #include "region/resp/commands/result_store.h"
@@ -158,6 +159,7 @@ Request push_of_portion(BytesView key, SortResult& result, size_t items_max) {
 Routine sort_elements(Conversation& c, const Node& node) {
   SortOptions options;
   if (const auto fault = parse_sort(c, node.placement, options)) co_return c.reply.error(*fault);
+  c.stores_result = options.destination.has_value();
   const Response type = co_await c.ask(request_of(Op::type, c.words[1]));
   if (c.failed(type)) co_return;
   const Op read = type.value == "set" ? Op::smembers : type.value == "zset" ? Op::zrange : Op::lrange;
@@ -196,7 +198,9 @@ Routine sort_elements(Conversation& c, const Node& node) {
       if (options.destination)
         if (const auto fault = size.fault(*options.destination)) co_return c.reply.error(*fault);
       if (!options.destination && size.bytes + size.items * sizeof(Bytes) > Conversation::kAnswerBytesMax)
-        co_return c.reply.error(Failure(ErrorCode::too_large, "the result is larger than 64 MiB; use LIMIT"));
+        co_return c.reply.error(Failure(
+            ErrorCode::too_large,
+            "the result is larger than 64 MiB; use LIMIT (key '" + printable_name(c.words[1]) + "')"));
       result.push_back(got.found ? std::optional(std::move(got.value)) : std::nullopt);
     }
   }

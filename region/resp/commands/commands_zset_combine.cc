@@ -98,6 +98,7 @@ Routine combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
     co_return;
   }
   const bool with_scores = query.with_scores;
+  c.stores_result = to != Destination::count && to != Destination::reply;
   Combination combination(c, std::move(query));
   while (!combination.has_ended())
     if (!combination.take(co_await c.ask_all(combination.next()))) co_return;
@@ -126,6 +127,7 @@ Routine zrangestore(Conversation& c, const Node&) {
   std::optional<RangeQuery> query = parse_range_query(c.words.from(2), form, c.reply);
   if (!query) co_return;
   region::arg::InSmallPages::set(query->request, c.is_in_group || c.is_buffered);
+  c.stores_result = true;
   std::deque<std::pair<Bytes, Bytes>> range;
   do {
     Request next = query->request;

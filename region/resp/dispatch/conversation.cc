@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/size_limits.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/render.h"
 
@@ -45,14 +46,17 @@ void Conversation::begin(std::vector<region::Request>&& requests) {
 
 std::vector<Conversation::Asked> Conversation::take_asked() {
   std::vector<Asked> out;
-  for (; sent_ < asked_.size() && sent_ - answered_ < kAskedAtOnce; ++sent_)
+  for (; sent_ < asked_.size() && sent_ - answered_ < kAskedAtOnce; ++sent_) {
     out.push_back({static_cast<uint32_t>(sent_), std::move(asked_[sent_])});
+    // A command that collects pages keeps their key for the error of bound().
+    if (kept_ > 0) asked_[sent_].key = out.back().request.key;
+  }
   return out;
 }
 
 void Conversation::answer(uint32_t number, region::Response&& response) {
   if (!left_out.empty() && asked_[number].op == region::Op::keys) remove_left_out(asked_[number], response);
-  if (region::reads_key(asked_[number].op)) bound(response);
+  if (region::reads_key(asked_[number].op)) bound(asked_[number], response);
   if (counts_lookups && questions_ == 1) count_lookup(reply.lookups(), asked_[number].op, response);
   if (paging_ && ask_next_page(response)) return;
   answers_[number] = std::move(response);
@@ -93,17 +97,21 @@ void Conversation::remove_left_out(const region::Request& request, region::Respo
   }
 }
 
-void Conversation::bound(region::Response& response) {
+void Conversation::bound(const region::Request& request, region::Response& response) {
   const size_t bytes = bytes_of_values(response), held = bytes + response.values.size() * kApartBytes;
   answer_bytes_ += bytes;
-  if (answer_bytes_ > limit_of(SizeLimit::read_bytes, kAnswerBytesMax) ||
-      hold_.bytes() - command_bytes_ + held > kHeldBytesMax)
-    response = region::rejected(Errc::too_large, "the values that this command reads are larger than " +
-                                                     std::to_string(kAnswerBytesMax >> 20) +
-                                                     " MiB together, or too many; read fewer at once");
-  else if (!hold_.grow(held))
+  const size_t held_max = stores_result ? kStoredHeldBytesMax : kHeldBytesMax;
+  if (answer_bytes_ > limit_of(SizeLimit::read_bytes, read_bytes_max()) ||
+      hold_.bytes() - command_bytes_ + held > held_max) {
+    response = region::rejected(
+        Errc::too_large, "the values that this command reads are larger than " +
+                             std::to_string(read_bytes_max() >> 20) + " MiB together, or too many for " +
+                             std::to_string(held_max >> 20) + " MiB of memory; read fewer at once");
+    if (kept_ > 0 && !request.key.bytes().empty()) region::name_key_in(response.message, request.key.bytes());
+  } else if (!hold_.grow(held)) {
     response = region::rejected(
         Errc::busy, "this node's buffer for values that commands are reading is full; try again soon");
+  }
 }
 
 bool Conversation::failed(const region::Response& response) {

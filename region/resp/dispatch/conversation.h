@@ -79,6 +79,8 @@ class Conversation {
   static constexpr size_t kAnswerBytesMax = 64u << 20;
   // This limit also counts the overhead per value, which matters if there are many small values.
   static constexpr size_t kHeldBytesMax = 160u << 20;
+  // These replace the two limits if the command stores its result. One update can hold such a result.
+  static constexpr size_t kStoredBytesMax = 112U << 20, kStoredHeldBytesMax = 200U << 20;
 
   // `prng`, `statistics` and the Room of `hold` outlive the object. `hold` reserves the command's own memory.
   Conversation(std::vector<Bytes>&& command, Protocol protocol, Prng& prng, Statistics& statistics,
@@ -111,10 +113,11 @@ class Conversation {
   pubsub::Grant grant;             // where a script may publish
   // If true, the coroutine publishes its script's messages. Otherwise they stay in the reply, for EXEC.
   bool publishes = false;
-  bool awaits_turn = false;   // The next requests wait until all earlier commands are answered.
-  uint8_t database = 0;       // the connection's database
-  bool is_buffered = false;   // The command runs at the port, but writes to the drafts of locked keys.
-  bool is_cut_short = false;  // A limit has kept stream entries out of the reply, without an error.
+  bool awaits_turn = false;    // The next requests wait until all earlier commands are answered.
+  uint8_t database = 0;        // the connection's database
+  bool is_buffered = false;    // The command runs at the port, but writes to the drafts of locked keys.
+  bool is_cut_short = false;   // A limit has kept stream entries out of the reply, without an error.
+  bool stores_result = false;  // The command writes what it reads to a key, so it has higher limits.
   // The command needs several writes. Without a draft, the driver restarts it as a transaction if possible.
   bool writes_portions = false;
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
@@ -180,6 +183,7 @@ class Conversation {
   void keep(size_t bytes, size_t values);
   // Undoes keep() for values that the command has dropped.
   void release(size_t bytes, size_t values);
+  size_t read_bytes_max() const { return stores_result ? kStoredBytesMax : kAnswerBytesMax; }
   // The reply will not depend on the responses so far, so the next round of requests counts as the first.
   void disregard_answers() { questions_ = 0; }
   // If a request has failed, these write its error as the reply and return true.
@@ -215,7 +219,7 @@ class Conversation {
   void begin(std::vector<region::Request>&& requests);
   bool ask_next_page(Response& page);
   // Replaces a response with an error if it exceeds the memory limits.
-  void bound(region::Response& response);
+  void bound(const region::Request& request, region::Response& response);
   void remove_left_out(const region::Request& request, region::Response& page) const;
 
   std::optional<Routine> routine_;
