@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "crdt/base/canary.h"
 #include "crdt/deltas/delta_codec.h"
 #include "crdt/encoding/back_references.h"
 #include "crdt/encoding/codec.h"
@@ -92,7 +93,7 @@ std::optional<std::vector<Part>> PackedView::unpack(const Dot& dot) const {
     std::optional<Part> part = read_packable(encoded, head.provisional);
     if (!part || (!parts.empty() && part->name <= parts.back().name)) return std::nullopt;
     if (part->context != Part::kNoContext) part->context = head.context;
-    give_values_final_dot(*part, head.provisional, dot);
+    if (!canary("packed_dot_stays_provisional")) give_values_final_dot(*part, head.provisional, dot);
     parts.push_back(std::move(*part));
   }
   return reader.done() ? std::optional(std::move(parts)) : std::nullopt;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/canary.h"
 #include "crdt/deltas/delta_codec.h"
 #include "crdt/replica/draft.h"
 #include "crdt/replica/expiry_rules.h"
@@ -29,7 +30,7 @@ Bytes encode_seen(const Part& seen) {
 }
 
 Part decode_seen(const RowName& name, BytesView bytes) {
-  if (bytes.empty()) return {.name = name, .context = 0};
+  if (bytes.empty() || canary("spilled_item_loses_baseline")) return {.name = name, .context = 0};
   Reader reader(bytes);
   Part seen = read_part(reader, 1);
   ensure(reader.done(), "a spilled item is read as it was put");

@@ -59,6 +59,7 @@ Status Replica::resume_steps(Bytes&& update, size_t section, size_t left) {
   EncodedItems rest(std::move(update));
   if (!clock_.covers(delta->dots) || section > delta->more.size() || left > rest.left_in(section))
     return {Errc::corrupt, "a checkpoint has another update than the one that it has half merged"};
+  if (canary("resumed_merge_skips_item") && left > 1) --left;
   delta->parts.clear();
   for (Section& one : delta->more) one.parts = without_items(one.parts);
   if (section > 0 && left < rest.left_in(section)) delta->more[section - 1].parts.clear();
@@ -75,7 +76,7 @@ bool Replica::apply_in_portions(const Delta& delta, BytesView encoded, size_t ro
   ensure(!has_half_merged_key(delta), "an update is applied to whole keys");
   if (clock_.covers(delta.dots)) return true;
   EncodedItems rest{Bytes(encoded)};
-  const DotSet no_dots;
+  const DotSet no_dots = canary("portion_joins_dot") ? delta.dots : DotSet();
   for (size_t i = 0; i <= delta.more.size(); ++i) {
     const Key& key = delta.section(i).key;
     for (std::vector<Part> parts = without_items(delta.section(i).parts);; parts = rest.take(i, rows_max)) {

@@ -48,6 +48,7 @@ test('model transactions', python, args: [files('transaction_model.py')], suite:
 test('model node streams', python, args: [files('node_stream_model.py')], suite: specifications)
 test('model lanes', python, args: [files('lanes_model.py')], suite: specifications)
 test('model disk shares', python, args: [files('disk_shares_model.py')], suite: specifications)
+test('model merges', python, args: [files('merge_model.py')], suite: specifications)
 test('model stream counts', python, args: [files('stream_count_model.py')], suite: specifications)
 test('model refusals', python, args: [files('refusal_model.py')], suite: specifications)
 test('model reply records', python, args: [files('reply_record_model.py')], suite: specifications)

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "tests/sim/checked_write_runs.h"
+#include "tests/sim/copy_runs.h"
 #include "tests/sim/receipt_runs.h"
 #include "tests/sim/return_runs.h"
 #include "tests/sim/site_runs.h"
@@ -342,6 +343,11 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: lost reply", reply_is_lost_silently},
       {"failover: late outcome", outcome_arrives_in_takeover},
       {"failover: overtaken write", lost_write_is_overtaken},
+      {"failover: copy, increments", copy_meets_increments},
+      {"failover: copy, power", copy_loses_power},
+      {"failover: copy, damage", copy_meets_damage},
+      {"failover: copy, two at once", copies_overlap},
+      {"failover: copy, huge", huge_copy_meets_faults},
       {"failover: merge, readers", large_set_is_read},
       {"failover: merge, power", power_fails_within_merge},
       {"failover: merge, sync", replica_syncs_within_merge},

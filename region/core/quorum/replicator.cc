@@ -48,7 +48,7 @@ bool Replicator::send_newest(const Dot& dot, const Entry& entry, const SetHints&
 bool Replicator::awaits_own_log(const Dot& dot) const {
   const HugeUpdate::Logged* huge = term_.work.huge_update.find(term_.now());
   return huge != nullptr && huge->partition == term_.partition.id && huge->dot == dot &&
-         term_.node.journal.durable <= huge->at && !canary("huge_update_leaves_early");
+         (term_.node.journal.durable <= huge->at || canary("huge_update_stays_withheld"));
 }
 
 // `number` is 0 for a follower outside the lane.

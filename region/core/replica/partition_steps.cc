@@ -66,7 +66,7 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
   if (in_steps) {
     if (std::ranges::count(held_.half_merged, id) == 0) held_.half_merged.push_back(id);
     half_merged_is_fresh_ = fresh;
-    saved_merge_ = std::min(saved_merge_, SavedMerge::earlier);
+    if (!canary("checkpoint_keeps_earlier_merge")) saved_merge_ = std::min(saved_merge_, SavedMerge::earlier);
     data_.begin_steps(delta, encoded, index);
   } else if (delta.omitted > 0) {
     merge_in_portions(delta, encoded, fresh);
