@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """STORE commands, RENAME and COPY on a million members, with the peak memory of every node.
 
-MEMBERS, REGIONS and NODES in the environment change the size. Each command prints its memory and processor time.
+MEMBERS, MEMBER_BYTES, REGIONS and NODES in the environment change the size.
+Each command prints its memory and processor time.
 """
 
 import os
 import pathlib
+import random
 import resource
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -14,8 +16,7 @@ from cluster import Cluster, ClusterTest, insist, main, wait_until
 from resp_client import Client
 
 MEMBERS = int(os.environ.get("MEMBERS", 1_000_000))
-# Each member has at least 12 bytes of data. Smaller keys do not outweigh the memtables.
-MEMORY_BYTES_MAX = max(MEMBERS, 1_000_000) * (2 * 12 + 200)
+MEMBER_BYTES = int(os.environ.get("MEMBER_BYTES", 12))
 
 
 def memory_of(pid, kind="RssAnon"):
@@ -40,11 +41,19 @@ class LargeCopies(ClusterTest):
         insist(client, "LLEN", "{a}1")
         return client
 
-    def fill(self, command, counter):
-        script = (f"for i = ARGV[1] + 1, ARGV[1] + 2000 do local k, m = KEYS[1], 'user:' .. 1e6 + i "
-                  f"redis.call({command}) end")
+    def fill(self, command, counter, member_bytes=MEMBER_BYTES):
+        """Members end in random bytes, which cannot be compressed. Small keys do not outweigh the memtables."""
+        self.bytes_max = max(MEMBERS, 1_000_000) * (2 * member_bytes + 200)
+        dice, (name, *words) = random.Random(1), command.split()
+        script = (f"for i = 1, #ARGV, {len(words)} do "
+                  f"redis.call('{name}', KEYS[1], unpack(ARGV, i, i + {len(words) - 1})) end")
+        head = ["EVAL", script, 1] if name in ("HINCRBY", "ZINCRBY", "XADD") else [name]
         for first in range(0, MEMBERS, 2000):
-            self.assertIsNone(self.client.call("EVAL", script, 1, "{a}1", first))
+            args = []
+            for i in range(first + 1, first + 2001):
+                known = {"m": b"user:%d" % (1_000_000 + i) + dice.randbytes(member_bytes - 12), "i": i, "x": f"{i}e-6"}
+                args += [known.get(word, word) for word in words]
+            self.assertNotIsInstance(self.client.call(*head, "{a}1", *args), Exception)
         self.await_members(counter, "{a}1")
 
     def await_members(self, counter, key):
@@ -71,7 +80,7 @@ class LargeCopies(ClusterTest):
         rises = [peak - start for peak, start in zip(peaks, before)]
         print(f"{command}: {[rise >> 20 for rise in rises]} MiB more; eu-1 has used {asked - begun:.1f} s, "
               f"and at most {1000 * longest:.0f} ms between two pings", flush=True)
-        self.assertLessEqual(max(rises), MEMORY_BYTES_MAX, command)
+        self.assertLessEqual(max(rises), self.bytes_max, command)
 
     def check_copies(self, counter):
         self.measure(counter, "{a}2", "RENAME {a}1 {a}2")
@@ -79,23 +88,23 @@ class LargeCopies(ClusterTest):
         self.measure(counter, "b", "COPY {a}2 b")
 
     def test_sets(self):
-        self.fill("'SADD', k, m", "SCARD")
+        self.fill("SADD m", "SCARD")
         self.check_copies("SCARD")
         self.measure("SCARD", "c", "SUNIONSTORE c {a}2 b")
         self.measure("SCARD", "{a}3", "SINTERSTORE {a}3 {a}2 {a}2")
         self.measure("SCARD", "b", "SDIFFSTORE b b absent")
 
     def test_counters(self):
-        self.fill("'HINCRBY', k, m, i", "HLEN")
+        self.fill("HINCRBY m i", "HLEN", 12)
         self.check_copies("HLEN")
         self.assertEqual(insist(self.clients[-1], "HGET", "b", "user:1000077"), b"77")
 
     def test_scores_that_are_counters(self):
-        self.fill("'ZINCRBY', k, i, m", "ZCARD")
+        self.fill("ZINCRBY i m", "ZCARD")
         self.measure("ZCARD", "b", "RENAME {a}1 b")
 
     def test_sorted_sets(self):
-        self.fill("'GEOADD', k, i / 1e6, 1, m", "ZCARD")
+        self.fill("GEOADD x 1 m", "ZCARD")
         self.measure("ZCARD", "{a}2", "ZUNIONSTORE {a}2 1 {a}1")
         self.measure("ZCARD", "b", "ZRANGESTORE b {a}1 0 -1")
         self.measure("ZCARD", "{a}3", "GEOSEARCHSTORE {a}3 {a}1 FROMLONLAT 1 1 BYRADIUS 999 km")
@@ -103,13 +112,17 @@ class LargeCopies(ClusterTest):
         self.measure("ZCARD", "{a}2", "ZDIFFSTORE {a}2 2 {a}2 {a}absent")
 
     def test_lists(self):
-        self.fill("'RPUSH', k, m", "LLEN")
+        self.fill("RPUSH m", "LLEN")
         self.check_copies("LLEN")
         self.measure("LLEN", "{a}2", "SORT {a}2 ALPHA DESC STORE {a}2")
-        self.assertEqual(insist(self.client, "LINDEX", "{a}2", -1), b"user:1000001")
+        self.assertEqual(insist(self.client, "LINDEX", "{a}2", -1)[:12], b"user:1000001")
+
+    def test_values_of_100_bytes(self):
+        self.fill("RPUSH m", "LLEN", 100)
+        self.check_copies("LLEN")
 
     def test_streams(self):
-        self.fill("'XADD', k, '*', 'f', m", "XLEN")
+        self.fill("XADD * f m", "XLEN")
         self.check_copies("XLEN")
 
     def test_a_stream_beyond_the_limit_is_refused_under_a_memory_cap(self):
