@@ -156,6 +156,7 @@ bool Draft::clear_portion(const KeyState& key, ClearProgress& progress, size_t r
   };
   walk(std::exchange(progress.next, {}), tag_end(key.prefix(), collection.tag), std::cref(visit));
   if (!removal.parts.empty()) {
+    if (canary("clear_portion_skips_counter")) removal.parts.pop_back();
     release_anchors(removal);
     sort_parts(removal.parts);
     apply(removal);
