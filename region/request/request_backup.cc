@@ -74,8 +74,8 @@ std::vector<Key> keys_of_partitions(const Placement& placement, const Bytes& pre
 }
 
 // The hexadecimal f tells nodes that this program reads the long keys and the extents of format 15.
-std::vector<Key> routing_keys(const Placement& placement, uint64_t reader) {
-  return keys_of_partitions(placement, "atoll:dumpf:", reader);
+std::vector<Key> routing_keys(const Placement& placement, uint64_t reader, bool whole_strings) {
+  return keys_of_partitions(placement, whole_strings ? "atoll:dump9:" : "atoll:dumpf:", reader);
 }
 
 // A cursor is a key's prefix in the store without the partition, followed by a position within the key.

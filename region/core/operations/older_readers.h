@@ -1,6 +1,6 @@
 #pragma once
-// Programs before format 15 cannot read strings in extents. Dumps and the change feed send them such a string
-// whole, if it fits into one value.
+// Programs before format 15 cannot read strings in extents, and other readers of the feed must ask for them.
+// Dumps and the change feed send them such a string whole, if it fits into one value.
 
 #include "crdt/replica/extent_string.h"
 #include "crdt/replica/piece_type.h"
@@ -9,7 +9,8 @@ namespace atolldb::region {
 
 // `reader` is one of the program's routing_keys().
 inline bool reads_extents(KeyView reader) {
-  return !reader.starts_with("atoll:dump:") && !reader.starts_with("atoll:dump9:");
+  return !reader.starts_with("atoll:dump:") && !reader.starts_with("atoll:dump9:") &&
+         !reader.starts_with("atoll:feed:");
 }
 
 inline bool fits_one_value(const crdt::KeyState& key) {

@@ -26,14 +26,15 @@ std::optional<uint8_t> feed_database(const Exchange& exchange) {
   return exchange.common.key.database();
 }
 
-Result<Key> feed_routing_key(const Placement& placement, BytesView segment) {
+// The key tells the coordinator whether the reader takes strings in pieces.
+Result<Key> feed_routing_key(const Placement& placement, BytesView segment, bool pieces) {
   const int64_t wanted = integer(segment).value_or(-1);
   const PartitionId partition{static_cast<uint16_t>(wanted)};
   const std::optional<uint8_t> database = placement.first_database_in(partition);
   if (wanted < 0 || wanted >= placement.partitions || !database)
     return {Errc::invalid, "found another partition, expected one of those that GET /v1/changes lists"};
   for (uint64_t attempt = 0;; ++attempt)
-    if (Key key("atoll:feed:" + std::to_string(attempt), *database);
+    if (Key key((pieces ? "atoll:feedf:" : "atoll:feed:") + std::to_string(attempt), *database);
         placement.partition_of_key(key) == partition)
       return key;
 }
@@ -41,7 +42,9 @@ Result<Key> feed_routing_key(const Placement& placement, BytesView segment) {
 Result<region::PartitionReader> resume_feed(const Exchange& exchange) {
   const Target& target = exchange.target;
   const Placement placement = exchange.door.placement();
-  const auto key = feed_routing_key(placement, target.path.back());
+  const auto pieces = flag(target, "pieces");
+  if (!pieces) return pieces.error();
+  const auto key = feed_routing_key(placement, target.path.back(), *pieces);
   if (!key) return key.error();
   const auto limit = number(target, "limit", 1, region::kChangesMax, region::kChangesMax);
   if (!limit) return limit.error();
@@ -104,7 +107,8 @@ Answer list_feed_partitions(const Exchange& exchange) {
   return content("application/json", std::move(body));
 }
 
-constexpr std::array<const char*, 5> kFeedParameters{"cursor", "from_now", "limit", "names_only", "prefix"};
+constexpr std::array<const char*, 6> kFeedParameters{"cursor",     "from_now", "limit",
+                                                     "names_only", "pieces",   "prefix"};
 constexpr Path::Method kFeedListMethods[] = {{"GET", list_feed_partitions, {}}};
 constexpr Path::Method kFeedPageMethods[] = {{"GET", get_feed_page, kFeedParameters}};
 constexpr Path kFeedPaths[] = {{"/v1/changes", kFeedListMethods},

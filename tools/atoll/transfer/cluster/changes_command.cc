@@ -19,6 +19,7 @@ void register_changes(CLI::App& app, Globals& globals) {
   command.app.add_flag("--once", options->once, "Exit after catching up");
   command.app.add_flag("--names-only", options->names_only,
                        "Print the names of changed keys without their content");
+  command.app.add_flag("--pieces", options->pieces, "Print only the changed pieces of large strings");
   command.app
       .add_option("--interval-ms", options->interval_ms, "Ask each partition for changes at this interval")
       ->check(CLI::Range(uint32_t{10}, uint32_t{600'000}))

@@ -219,9 +219,10 @@ Error dump_failure(const Cluster& cluster, const Selection& selection, size_t pa
                           cluster.region().name + ": " + error.message};
 }
 
-std::vector<Key> own_routing_keys(const Cluster& cluster) {
+std::vector<Key> own_routing_keys(const Cluster& cluster, bool whole_strings) {
   std::random_device random;
-  return region::routing_keys(cluster.topology().placement, uint64_t{random()} << 31 ^ random());
+  return region::routing_keys(cluster.topology().placement, uint64_t{random()} << 31 ^ random(),
+                              whole_strings);
 }
 
 Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& meter, const LineVisitor& visit,

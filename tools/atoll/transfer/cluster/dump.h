@@ -31,7 +31,7 @@ Error dump_failure(const Cluster& cluster, const Selection& selection, size_t pa
                    const region::Response& response);
 
 // Returns routing keys that no other dump uses.
-std::vector<Key> own_routing_keys(const Cluster& cluster);
+std::vector<Key> own_routing_keys(const Cluster& cluster, bool whole_strings = false);
 
 // Returns whether the region has a selected key, and reads no further than the first one.
 Result<bool> has_keys(const Cluster& cluster, const Selection& selection, Meter& meter);

@@ -126,6 +126,7 @@ Result<FeedReader> open_changes(const Cluster& cluster, const backup::Arguments&
       .prefix = arguments.selection.prefix,
       .database = arguments.selection.database,
       .names_only = options.names_only,
+      .whole_strings = !options.pieces,
       .resumes_resets = true,
       .interval = interval,
       .behind_limit =

@@ -6,7 +6,7 @@
 namespace atolldb::tools::feed {
 
 struct ChangesOptions {
-  bool once = false, from_now = false, names_only = false;
+  bool once = false, from_now = false, names_only = false, pieces = false;
   uint32_t interval_ms = 1'000;
   uint64_t behind_limit_ms = 60'000;
 };
