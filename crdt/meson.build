@@ -7,6 +7,7 @@ crdt_with_canaries = files(
   'replica/expiry_basis.cc',
   'replica/expiry_closing.cc',
   'replica/expiry_removal.cc',
+  'replica/extent_layers.cc',
   'replica/extent_losses.cc',
   'replica/extent_string.cc',
   'replica/extent_writer.cc',

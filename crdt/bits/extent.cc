@@ -125,7 +125,6 @@ void Extent::overwrite(const BitPlane& bytes, Line new_line) {
 void Extent::join(const Extent& other) {
   end = std::max(end, other.end);
   until_ms = std::max(until_ms, other.until_ms);
-  lacks_original = lacks_original && other.lacks_original;
   for (const auto& [lane, counts] : other.lanes_) raise_counts(lanes_[lane], counts);
 }
 
@@ -135,7 +134,6 @@ Bytes Extent::encode() const {
   append_big_endian(out, line.region, sizeof line.region);
   append_big_endian(out, end, sizeof(uint32_t));
   append_big_endian(out, until_ms);
-  append_big_endian(out, lacks_original ? 1 : 0, 1);
   for (const auto& [lane, counts] : lanes_) {
     append_big_endian(out, lane);
     append_big_endian(out, counts.size(), 1);
@@ -150,7 +148,6 @@ Extent Extent::decode(BytesView bytes) {
   out.line.region = static_cast<uint16_t>(take_number(bytes, sizeof out.line.region));
   out.end = std::min(take_number(bytes, sizeof(uint32_t)), kBitmapBytesMax);
   out.until_ms = take_number(bytes, sizeof out.until_ms);
-  out.lacks_original = take_number(bytes, 1) != 0;
   while (!bytes.empty()) {
     const uint64_t lane = take_number(bytes, sizeof lane);
     for (uint64_t digits = take_number(bytes, 1); digits > 0 && !bytes.empty(); --digits)

@@ -57,8 +57,6 @@ class Extent {
   Line line;
   uint64_t end = 0;       // The writer's string reached at least this far.
   uint64_t until_ms = 0;  // The writer expected the key to live this long.
-  bool lacks_original =
-      false;  // The first writer found no row, so a restore may still bring the original bytes.
 
   BitPlane bits() const;
   // Returns whether no write has changed the extent since its string began.

@@ -4,6 +4,7 @@
 #include <span>
 
 #include "crdt/deltas/delta_codec.h"
+#include "crdt/rows/extent_ids.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
@@ -207,8 +208,8 @@ bool journals(const std::vector<Part>& parts) { return std::ranges::any_of(parts
 
 bool only_removes(const Delta& delta) {
   return !delta.any_part([](const Part& part) {
-    return part.name.tag != RowTag::journal &&
-           (part.adds_timer() || std::ranges::any_of(part.live, &Live::is_added));
+    const auto adds = [&part](const Live& l) { return l.is_added() && !records_removal(part.name, l); };
+    return part.name.tag != RowTag::journal && (part.adds_timer() || std::ranges::any_of(part.live, adds));
   });
 }
 

@@ -56,6 +56,24 @@ inline void append_extent_items(std::vector<PieceItem>& items, uint64_t offset, 
       items.push_back(item_in_slot(slot_at(offset + at), plane.pack()));
 }
 
+// The context item of a put-back says which portion of which string its piece is.
+struct SavedPortion {
+  Bytes string;  // This is a hash of the string's content, or any other name that no other content has.
+  uint64_t items_before = 0;
+  bool is_last = false;
+
+  PieceItem item() const {
+    PieceItem out;
+    append_big_endian(out.name, 2 * items_before + (is_last ? 1 : 0));
+    out.name += string;
+    return out;
+  }
+  static SavedPortion of(const PieceItem& item) {
+    const BytesView number = BytesView(item.name).substr(0, sizeof(uint64_t));
+    return {item.name.substr(number.size()), read_big_endian(number) / 2, read_big_endian(number) % 2 == 1};
+  }
+};
+
 inline Piece piece_in_extents(BytesView value) {
   Piece piece{.kind = Piece::Kind::extents, .items = {length_item(value.size())}};
   append_extent_items(piece.items, 0, value);

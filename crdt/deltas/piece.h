@@ -110,7 +110,7 @@ struct PutBack {
   // - A stream has its consumer groups here, which a backup holds only behind all entries. They tell the
   //   existing groups which entries of this piece they have delivered before.
   // - A list has one item here, whose name is a row id of the saved version, or empty if the list had none.
-  // - A string in extents (extent_items.h) has one item here, whose name is a hash of the string's content.
+  // - A string in extents (extent_items.h) has the item of a SavedPortion here.
   std::vector<PieceItem> context_items = {};
   friend bool operator==(const PutBack&, const PutBack&) = default;
   // The request itself names the key, because rights and routing depend on it.

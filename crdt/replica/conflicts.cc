@@ -62,7 +62,7 @@ Result<Mutation> uncover(const KeyState& key, const Collection& hidden, const Wr
   Delta delta = key.remove_value(request.dot);
   key.leave_timers(*find_part(delta, string_row()));  // These timers apply to the uncovered collection.
   std::ranges::move(value_type().journal_unseen(key, request), std::back_inserter(delta.parts));
-  remove_layers_of_heads(key, key.string(), delta);
+  retire_layers(key, key.string(), delta);
   size_t items = 0;
   for (const Collection& before : kCollections) {
     if (before.tag >= hidden.tag || !key.holds(before)) continue;

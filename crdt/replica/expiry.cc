@@ -281,7 +281,7 @@ bool depends_on_closed_timers(const KeyState& key, Row string) {
 // Computes which totals and items a new timer applies to. The new timer supersedes the timers in `replaced`.
 TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced, const Actor& own) {
   TimerScope scope;
-  if (!key.has_value() || std::ranges::any_of(key.string().live, &Live::is_head)) scope.seen = key.clock();
+  if (!key.has_value()) scope.seen = key.clock();
   scope.trusts_marks = !key.has_value() && key.replica().origin().records_basis;
   const auto renews = [](const Timer* timer) { return timer->scope && timer->scope->renews; };
   scope.renews = replaced.empty() ? has_passed_timers(key) : std::ranges::all_of(replaced, renews);
@@ -418,7 +418,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   if (with_context && overwrites) leave_extensions(key, string, *find_part(delta, string_row()));
   if (overwrites) leave_early_timers(key, *find_part(delta, string_row()));
   if (renews) keep_anchors(key, string, delta);
-  if (overwrites) remove_layers_of_heads(key, string, delta);
+  if (overwrites) retire_layers(key, string, delta);
   if (replica.origin().records_basis && (!string.timers.empty() || key.has_item_rows()))
     close_early_timers(key, string, delta);
 }

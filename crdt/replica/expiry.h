@@ -54,9 +54,10 @@ size_t discard_expired(const KeyRows& key, const std::vector<RowName>& items, co
                        Mutation& write);
 
 struct Expired {
-  std::optional<Delta> delta;  // the update that removes the expired values, if there are any
-  uint64_t next_ms = kNever;   // when to check the key for expired values again
-  bool has_more = false;       // Further fields can be removed at once.
+  std::optional<Delta> delta;      // the update that removes the expired values, if there are any
+  uint64_t next_ms = kNever;       // when to check the key for expired values again
+  bool has_more = false;           // Further fields can be removed at once.
+  bool has_marked_layers = false;  // The key also awaits collect_layers(), which `next_ms` does not cover.
 };
 // Builds the removal of the key's expired values. Requires: no coordinator can still extend their TTL.
 // A coordinator passes `idle` if the cluster has a third region.

@@ -99,10 +99,7 @@ class Removal {
   // Removes the key's expired values and timers. It examines only `items_max` items of each collection,
   // unless a timer of the collection has expired.
   void take_values(size_t items_max) {
-    // A clear would take the orphans, whose heads may still be on their way.
-    const bool is_whole =
-        from_ms_ == 0 && key_.type() == Type::none && !ExtentLosses(key_).has_hidden_layers();
-    if (from_ms_ == 0 && !take_layers(is_whole)) return;
+    const bool is_whole = from_ms_ == 0 && key_.type() == Type::none;
     take_row(string_row(), string_);
     take_rows(RowTag::total, SIZE_MAX);
     const bool has_all_fields = from_ms_ == 0 && key_.has_item_rows() && take_due_fields();
@@ -136,6 +133,7 @@ class Removal {
     }
     if (!removes_any_) return {std::nullopt, next_ms_};
     if (delta_.contexts.empty()) delta_.contexts.push_back(key_.clock());
+    retire_layers(key_, string_, delta_);
     sort_parts(delta_.parts);
     return {std::move(delta_), next_ms_, has_more_};
   }
@@ -156,24 +154,15 @@ class Removal {
     if (key_.lifetimes().items_ended_at() == 0) return true;
     return !has_several_lives(key_.lifetimes()) &&
            std::ranges::all_of(kCollections, [&](const Collection& one) {
-             return replica_.counts().have_expired(replica_, key_.prefix(), one.tag);
+             return one.tag == RowTag::extent ||
+                    replica_.counts().have_expired(replica_, key_.prefix(), one.tag);
            });
   }
 
-  // Removes the extents of expired heads, unless this update will clear the key. Returns false if the heads
-  // have to stay for a further portion.
-  bool take_layers(bool is_whole) {
-    const auto has_other_items = [this](const Collection& one) {
-      return one.tag != RowTag::extent && key_.has_items_at_any_time(one.tag);
-    };
-    for (const Live& l : string_.live) {
-      if (!l.is_head() || !is_due(key_.lifetimes().expiry_of(RowTag::string, string_, l).until_ms)) continue;
-      const bool clears = is_whole && std::ranges::none_of(kCollections, has_other_items);
-      take_expired_layer(key_, l, clears ? std::nullopt : std::optional(kItemsOfPortion), delta_);
-      removes_any_ = true;
-      if (is_full()) return false;
-    }
-    return true;
+  void record_expired_head(const Live& head) {
+    if (head.until_ms <= replica_.time() || canary("expired_extents_not_journalled")) return;
+    loss_of_whole(key_, {key_, layers_of(head)}).journal(delta_, replica_.time() + kExpiryRecordMs);
+    unite_parts(delta_);
   }
 
   // Leaves the expired rows in place on which unexpired items depend, and looks at them again a day later.
@@ -325,6 +314,7 @@ class Removal {
           remaining_->has_passed(remaining_->expiry_of(name.tag, row, l).until_ms))
         continue;
       l.is_total() ? part.raise_baseline(l.dot.actor, {l.dot.counter, l.sum}) : part.extra.insert(l.dot);
+      if (expiry.is_concurrent && l.is_head()) record_expired_head(l);
       if (expiry.is_concurrent) record_bytes_ += record_expiry(key_, name, row, l, delta_);
     }
     if (std::ranges::any_of(row.live, &Live::is_field_timer)) take_field_timers(row, part);
@@ -335,9 +325,10 @@ class Removal {
 
   // The whole key has expired, so the update becomes a DEL, plus the journal records collected so far.
   void take_whole_key() {
-    removes_any_ = removes_any_ || std::ranges::any_of(kCollections, [&](const Collection& one) {
-                     return key_.has_item_rows() && key_.has_items_at_any_time(one.tag);
-                   });
+    removes_any_ =
+        removes_any_ || std::ranges::any_of(kCollections, [&](const Collection& one) {
+          return key_.has_item_rows() && one.tag != RowTag::extent && key_.has_items_at_any_time(one.tag);
+        });
     Delta whole = key_.remove_all(delta_.dot());
     keep_timers(key_, string_, {}, false, whole);
     if (replica_.origin().records_basis) close_early_timers(key_, string_, whole);
@@ -391,10 +382,8 @@ class Removal {
   bool removes_any_ = false, may_be_extended_ = false, has_more_ = false;
 };
 
-}  // namespace
-
-Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot, IdleTimers* idle) {
-  const KeyState key(replica, name, KeyState::to_read);
+Expired remove_expired_values(const KeyState& key, const Dot& dot, IdleTimers* idle) {
+  const Replica& replica = key.replica();
   // The list is copied, because the search for dependents reads the key again.
   for (const Timer& timer : std::vector(key.lifetimes().timers()))
     if (relies_on_expired(key, timer))
@@ -417,6 +406,15 @@ Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot, Idl
   removal.take_values(kItemsOfRemoval);
   removal.take_expired_records();
   return removal.finish();
+}
+
+}  // namespace
+
+Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot, IdleTimers* idle) {
+  const KeyState key(replica, name, KeyState::to_read);
+  Expired out = remove_expired_values(key, dot, idle);
+  out.has_marked_layers = key.has_item_rows() && !marks_of(key).empty();
+  return out;
 }
 
 // A *life* of a key lasts from its creation to its expiry. Another region can have extended only a life that

@@ -8,7 +8,6 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/printable.h"
 #include "crdt/replica/data_type.h"
-#include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 
@@ -18,18 +17,12 @@ namespace {
 // The runs of one extent take less than twice its size, so a record stays within the size of a value.
 constexpr size_t kLostTextBytesMax = kValueBytesMax - 4 * kExtentBytes;
 constexpr BytesView kMarkOfMore = "...,";
-// If a string has more losing extents, they share their records, of which the journal keeps only a thousand.
-constexpr size_t kSeparateLosersMax = 64;
-
-using ExtentValues = std::vector<std::pair<RowName, Dot>>;
-
-void remove_extent_values(const ExtentValues& values, Delta& delta) {
-  for (const auto& [row, dot] : values) delta.parts.emplace_back(Part{.name = row}).extra.insert(dot);
-}
-
-void remove_slot(const ExtentSlot& slot, Delta& delta) {
-  for (const ExtentSlot::Version& version : slot.versions) remove_extent_values(version.values, delta);
-}
+// Further runs share their records, of which the journal keeps only a thousand.
+constexpr size_t kSeparateRunsMax = 64;
+// A run ends at each multiple of so many slots, so that it fits into one record.
+constexpr size_t kSlotsOfRunMax = 8'000;
+// This bound lies above that of the journal, and keeps the update small enough for any key to be deleted.
+constexpr size_t kLostBytesOfUpdateMax = 3 * kValueBytesMax;
 
 // Returns the slots that may have several values. The replica may know those of the first layer.
 std::set<uint64_t> contested_slots(const KeyRows& key, const ExtentString& string) {
@@ -49,18 +42,34 @@ std::set<uint64_t> contested_slots(const KeyRows& key, const ExtentString& strin
   return slots;
 }
 
-std::vector<ExtentLoss> losers_of(const KeyRows& key, const ExtentString& string) {
-  std::vector<ExtentLoss> separate, shared;
-  for (const uint64_t number : contested_slots(key, string)) {
-    const ExtentSlot slot = string.slot(number);
-    if (separate.size() <= kSeparateLosersMax)
-      std::ranges::move(losers_in(slot), std::back_inserter(separate));
-    for (size_t rank = 1; rank < slot.versions.size() && number >= kFirstExtentSlot; ++rank) {
-      if (shared.size() < rank) shared.emplace_back(number);
-      shared[rank - 1].add(number, slot.versions[rank]);
-    }
+LostRuns losers_of(const KeyRows& key, const ExtentString& string) {
+  LostRuns runs;
+  for (const uint64_t number : contested_slots(key, string))
+    if (number <= kLastSlot) runs.add(string.slot(number));
+  return runs;
+}
+
+LostRuns run_from(const ExtentString& string, uint64_t place) {
+  LostRuns run;
+  if (place > kFirstExtentSlot && place % kSlotsOfRunMax != 0 && string.slot(place - 1).versions.size() > 1)
+    return run;
+  string.walk(place, kLastSlot, [&](const ExtentSlot& slot) {
+    if (slot.number != place++ || slot.versions.size() < 2) return false;
+    run.add(slot);
+    return place % kSlotsOfRunMax != 0;
+  });
+  return run;
+}
+
+// After its surplus is gone, a string that ends at a gap must not grow when the gap closes.
+void confirm_length(const KeyState& key, const ExtentString& string, Delta& delta) {
+  Extent tail = string.slot(kTailSlot).versions.front().extent;
+  tail.end = string.length();
+  for (const uint64_t layer : string.layers()) {
+    Part part = part_with_value(extent_row(layer, kTailSlot), {.dot = delta.dot(), .value = tail.encode()});
+    for (const Row row = key.stored(part.name); const Live& l : row.live) part.extra.insert(l.dot);
+    delta.parts.push_back(std::move(part));
   }
-  return separate.size() <= kSeparateLosersMax ? std::move(separate) : std::move(shared);
 }
 
 }  // namespace
@@ -97,25 +106,55 @@ void ExtentLoss::journal(Delta& delta, uint64_t until_ms) const {
   if (is_empty() || canary("lost_extents_not_journalled")) return;
   JournalRecord expiring = record();
   expiring.until_ms = until_ms;
+  size_t bytes = 0;
+  for (const Part& part : delta.parts) bytes += part.name.tag == RowTag::journal ? part.subject.size() : 0;
+  if (bytes > kLostBytesOfUpdateMax) {
+    expiring.value = Bytes(kMarkOfMore) + "0";
+    expiring.field = hex_digits_of(extent_row(place_, 0).id);
+  }
   delta.parts.push_back(journal_part(delta.dot(), expiring));
 }
 
-void ExtentLoss::remove(Delta& delta) const { remove_extent_values(values, delta); }
+void ExtentLoss::remove(Delta& delta) const {
+  for (const auto& [row, dot] : values) delta.parts.emplace_back(Part{.name = row}).extra.insert(dot);
+}
 
-std::vector<ExtentLoss> losers_in(const ExtentSlot& slot) {
-  std::vector<ExtentLoss> losers;
-  for (size_t i = 1; i < slot.versions.size() && slot.number >= kFirstExtentSlot; ++i)
-    losers.emplace_back(slot.number).add(slot.number, slot.versions[i]);
-  return losers;
+bool is_partial_loss(BytesView record) {
+  Reader reader(record);
+  reader.array();
+  if (reader.uint() != static_cast<uint64_t>(RowTag::extent) || canary("partial_loss_uncounted"))
+    return false;
+  const Result<JournalRecord> decoded = decode_journal_record(record);
+  return decoded && decoded->value.starts_with(kMarkOfMore);
+}
+
+void LostRuns::add(const ExtentSlot& slot) {
+  if (slot.versions.size() < 2 || slot.number < kFirstExtentSlot) return;
+  const bool begins_run =
+      std::exchange(last_slot_, slot.number) + 1 != slot.number || slot.number % kSlotsOfRunMax == 0;
+  if ((begins_run && losses_.size() < kSeparateRunsMax) || open_slots_ == kSlotsOfRunMax) {
+    first_open_ = losses_.size();
+    open_slots_ = 0;
+  }
+  ++open_slots_;
+  for (size_t rank = 1; rank < slot.versions.size(); ++rank) {
+    if (losses_.size() < first_open_ + rank) losses_.emplace_back(slot.number + 1 - open_slots_);
+    losses_[first_open_ + rank - 1].add(slot.number, slot.versions[rank]);
+  }
+}
+
+void LostRuns::journal(Delta& delta, uint64_t until_ms) const {
+  for (const ExtentLoss& loss : losses_) loss.journal(delta, until_ms);
 }
 
 ExtentLoss loss_of_whole(const KeyState& key, const ExtentString& string) {
   ExtentLoss loss;
   string.walk(kReachSlot, kLastSlot,
               [&loss](const ExtentSlot& slot) { return loss.add(slot.number, slot.versions.front()); });
-  for (const Live& l : key.string().live)
-    if (l.is_head() && std::ranges::count(string.layers(), layer_of(l)) > 0)
-      loss.values.emplace_back(string_row(), l.dot);
+  for (const uint64_t layer : string.layers())
+    for (const RowName& name : {string_row(), mark_row(layer), root_row(layer), deletes_row(layer)})
+      for (const Row row = key.stored(name); const Live& l : row.live)
+        if (name != string_row() || names_layer(l, layer)) loss.values.emplace_back(name, l.dot);
   return loss;
 }
 
@@ -126,7 +165,7 @@ ExtentLoss surplus_of(const ExtentString& string) {
     if (offset_of_slot(slot.number) < string.length()) loss.values.clear();  // The last extent stays.
     return true;
   });
-  const ExtentSlot tail = loss.is_empty() ? ExtentSlot() : string.slot(kTailSlot);
+  const ExtentSlot tail = loss.is_empty() || string.is_cut() ? ExtentSlot() : string.slot(kTailSlot);
   for (size_t i = 1; i < tail.versions.size(); ++i)
     std::ranges::copy(tail.versions[i].values, std::back_inserter(loss.values));
   return loss;
@@ -142,8 +181,13 @@ ExtentLosses::ExtentLosses(const KeyState& key) : key_(key) {
       hidden_.push_back(strings_.size() - 1);
   }
   for (const Row stored = key.stored_string(); const Live& l : stored.live)
-    if (l.is_head()) std::erase(orphans, layer_of(l));
-  if (canary("orphan_extents_ignored")) return;
+    if (find(key.rootless_heads(), l.dot) == nullptr)
+      for (const uint64_t layer : layers_of(l)) std::erase(orphans, layer);
+  if (orphans.empty() || canary("orphan_extents_ignored")) return;
+  for (const LayerMark& mark : marks_of(key))
+    if (std::ranges::none_of(key.rootless_heads(),
+                             [&mark](const Live& l) { return names_layer(l, mark.layer); }))
+      std::erase(orphans, mark.layer);
   for (const uint64_t layer : orphans) {
     hidden_.push_back(strings_.size());
     strings_.emplace_back(key, std::vector{layer});
@@ -152,7 +196,7 @@ ExtentLosses::ExtentLosses(const KeyState& key) : key_(key) {
 
 bool ExtentLosses::has_any_at(uint64_t place) const {
   if (place == kReachSlot)
-    return has_hidden_layers() || std::ranges::any_of(strings_, &ExtentString::has_surplus);
+    return !hidden_.empty() || std::ranges::any_of(strings_, &ExtentString::has_surplus);
   return std::ranges::any_of(
       strings_, [place](const ExtentString& one) { return one.slot(place).versions.size() > 1; });
 }
@@ -161,7 +205,7 @@ std::vector<ExtentLoss> ExtentLosses::at(uint64_t place) const {
   std::vector<ExtentLoss> losses;
   for (size_t i = 0; i < strings_.size(); ++i) {
     if (place != kReachSlot)
-      std::ranges::move(losers_in(strings_[i].slot(place)), std::back_inserter(losses));
+      std::ranges::copy(run_from(strings_[i], place).all(), std::back_inserter(losses));
     else
       losses.push_back(std::ranges::binary_search(hidden_, i) ? loss_of_whole(key_, strings_[i])
                                                               : surplus_of(strings_[i]));
@@ -170,22 +214,14 @@ std::vector<ExtentLoss> ExtentLosses::at(uint64_t place) const {
   return losses;
 }
 
-// The bound lies above that of the journal, and keeps the update small enough for any key to be deleted.
 void ExtentLosses::journal_all(Delta& delta) const {
+  if (strings_.empty()) return;
   // The TTL of an orphan is unknown.
-  uint64_t until_ms = has_hidden_layers() ? kNever : 0;
+  uint64_t until_ms = hidden_.empty() ? 0 : kNever;
   for (const Live& l : key_.string().live) until_ms = std::max(until_ms, l.until_ms);
-  size_t bytes = 0;
-  std::set<RowName> written;
-  const auto journal = [&](const std::vector<ExtentLoss>& losses) {
-    for (const ExtentLoss& loss : losses) {
-      const JournalRecord record = loss.record();
-      if (bytes < 3 * kValueBytesMax && written.insert(name_of(record)).second) loss.journal(delta, until_ms);
-      bytes += record.value.size() + kExtentBytes;
-    }
-  };
-  journal(at(kReachSlot));
-  for (const ExtentString& string : strings_) journal(losers_of(key_, string));
+  for (const ExtentLoss& loss : at(kReachSlot)) loss.journal(delta, until_ms);
+  for (const ExtentString& string : strings_) losers_of(key_, string).journal(delta, until_ms);
+  unite_parts(delta);
 }
 
 void unite_parts(Delta& delta) {
@@ -217,48 +253,19 @@ void drop_extent_losses(const KeyState& key, const std::vector<Conflict>& confli
       ++write.count;
     }
   }
-  if (write.delta) unite_parts(write.update());
+  if (!write.delta) return;
+  const auto is_of_extent = [](const Part& part) { return part.name.tag == RowTag::extent; };
+  if (only_removes(write.update()) && write.update().any_part(is_of_extent))
+    for (const Live* head : leading_heads(key.string()))
+      if (const ExtentString string(key, *head); string.is_cut()) confirm_length(key, string, write.update());
+  unite_parts(write.update());
 }
 
-void remove_layers_of_heads(const KeyState& key, const Row& string, Delta& delta) {
-  if (std::ranges::none_of(string.live, &Live::is_head)) return;
-  const Part* part = find_part(delta, string_row());
-  if (part == nullptr || part->context == Part::kNoContext || find_part(delta, header_row()) != nullptr)
-    return;
-  std::vector<uint64_t> layers;
-  for (const Live& l : string.live)
-    if (l.is_head() && find(part->live, l.dot) == nullptr) layers.push_back(layer_of(l));
-  for (const Live* head : leading_heads(key.string())) {
-    if (std::ranges::count(layers, layer_of(*head)) == 0) continue;
-    const ExtentString removed(key, *head);
-    const bool is_hidden = head != winning_head(key.string()) && removed.length() > kValueBytesMax;
-    (is_hidden ? loss_of_whole(key, removed) : surplus_of(removed)).journal(delta, head->until_ms);
-    for (const ExtentLoss& loser : losers_of(key, removed)) loser.journal(delta, head->until_ms);
-  }
-  ExtentString(key, std::move(layers)).walk(kReachSlot, kLastSlot, [&delta](const ExtentSlot& slot) {
-    remove_slot(slot, delta);
-    return true;
-  });
-  unite_parts(delta);
-}
-
-void take_expired_layer(const KeyState& key, const Live& head, std::optional<size_t> parts_max,
-                        Delta& delta) {
-  const uint64_t now_ms = key.replica().time();
-  DotSet seen;
-  for (const Timer& timer : key.lifetimes().timers())
-    if (timer.scope && std::ranges::binary_search(timer.names, head.dot)) seen.join(timer.scope->seen);
-  const auto is_unseen = [&seen](const auto& value) { return !seen.contains(value.second); };
-  ExtentLoss loss;
-  ExtentString(key, std::vector{layer_of(head)}).walk(kReachSlot, kLastSlot, [&](const ExtentSlot& slot) {
-    const ExtentSlot::Version& shown = slot.versions.front();
-    if (shown.extent.until_ms > now_ms && std::ranges::any_of(shown.values, is_unseen))
-      loss.add(slot.number, shown);
-    if (parts_max) remove_slot(slot, delta);
-    return delta.parts.size() < parts_max.value_or(SIZE_MAX);
-  });
-  if (!canary("expired_extents_not_journalled")) loss.journal(delta, now_ms + kExpiryRecordMs);
-  unite_parts(delta);
+void journal_losses_of(const KeyState& key, const Live& head, Delta& delta) {
+  const ExtentString string(key, head);
+  const bool is_hidden = &head != winning_head(key.string()) && string.length() > kValueBytesMax;
+  (is_hidden ? loss_of_whole(key, string) : surplus_of(string)).journal(delta, head.until_ms);
+  losers_of(key, string).journal(delta, head.until_ms);
 }
 
 }  // namespace atolldb::crdt

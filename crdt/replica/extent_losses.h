@@ -3,7 +3,7 @@
 //
 // - An extent loses against a concurrent line.
 // - The *surplus* of a losing APPEND lies behind the string's end.
-// - An *orphan* is a layer without a head, because a concurrent SET or DEL has removed the head.
+// - An *orphan* is a layer whose string cannot be read, because its root or its head is missing.
 // - A losing sibling is too large for one value.
 //
 // Each counts as a lost value at once, and moves to the journal with the update that removes its rows. The
@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "crdt/deltas/conflict.h"
+#include "crdt/replica/extent_layers.h"
 #include "crdt/replica/extent_string.h"
 #include "crdt/replica/mutation.h"
 
@@ -39,22 +40,36 @@ class ExtentLoss {
   JournalRecord record_{.row = RowTag::extent, .type = RowTag::string};
 };
 
-std::vector<ExtentLoss> losers_in(const ExtentSlot& slot);
+// Collects the losing extents of ascending slots. Adjacent slots share a loss.
+class LostRuns {
+ public:
+  void add(const ExtentSlot& slot);
+  const std::vector<ExtentLoss>& all() const { return losses_; }
+  void journal(Delta& delta, uint64_t until_ms) const;
+
+ private:
+  std::vector<ExtentLoss> losses_;
+  size_t first_open_ = 0, open_slots_ = 0;
+  uint64_t last_slot_ = 0;
+};
+
+// Returns whether the encoded journal record holds only a part of its loss.
+bool is_partial_loss(BytesView record);
 // If the string exceeds one record, its rest becomes an orphan when this loss is removed.
 ExtentLoss loss_of_whole(const KeyState& key, const ExtentString& string);
 // The result holds as much of the surplus as fits into one record.
 ExtentLoss surplus_of(const ExtentString& string);
 
-// A *place* is the slot of a losing extent, or kReachSlot for all other losses.
+// A *place* is the slot of a losing extent, or kReachSlot for all other losses. A run of losing extents is
+// listed at its first place.
 class ExtentLosses {
  public:
   // The key must outlive the object.
   explicit ExtentLosses(const KeyState& key);
 
-  bool has_hidden_layers() const { return !hidden_.empty(); }
   bool has_any_at(uint64_t place) const;
   std::vector<ExtentLoss> at(uint64_t place) const;
-  // Appends the records of all losses, as far as the journal has room for them.
+  // Appends the records of all losses for an update that clears all extents.
   void journal_all(Delta& delta) const;
 
  private:
@@ -69,10 +84,7 @@ void unite_parts(Delta& delta);
 // Makes the write remove and count those of the conflicts that have not moved to the journal yet.
 void drop_extent_losses(const KeyState& key, const std::vector<Conflict>& conflicts, const Dot& dot,
                         Mutation& write);
-// Makes a delta without a clear remove the layer of each head that the delta removes from `string`.
-void remove_layers_of_heads(const KeyState& key, const Row& string, Delta& delta);
-// Journals the writes that a concurrent EXPIRE has ended together with this head. With `parts_max`, it also
-// removes the head's layer, and stops when the delta has that many parts.
-void take_expired_layer(const KeyState& key, const Live& head, std::optional<size_t> parts_max, Delta& delta);
+// Journals the losses of the string of a leading head, which the delta removes.
+void journal_losses_of(const KeyState& key, const Live& head, Delta& delta);
 
 }  // namespace atolldb::crdt

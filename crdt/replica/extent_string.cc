@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 #include <tuple>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/extent_layers.h"
 
 namespace atolldb::crdt {
 namespace {
@@ -43,8 +45,7 @@ void ExtentSlot::add(const RowName& row, const Live& value) {
     std::tie(at->hlc, at->dot) = std::tie(value.hlc, value.dot);
   at->values.emplace_back(row, value.dot);
   // Every other value of the first line includes the original bytes, so a later join does not miss them.
-  if (versions.size() < 2 || versions.front().extent.lacks_original || !versions.back().extent.is_original())
-    return;
+  if (versions.size() < 2 || !versions.back().extent.is_original()) return;
   std::ranges::copy(versions.back().values, std::back_inserter(versions.front().values));
   versions.pop_back();
 }
@@ -52,6 +53,12 @@ void ExtentSlot::add(const RowName& row, const Live& value) {
 BitPlane ExtentSlot::bits(uint64_t length) const {
   if (versions.empty() || length <= offset_of_slot(number)) return {};
   BitPlane plane = versions.front().extent.bits();
+  uint64_t filled = std::max(end(), offset_of_slot(number));
+  for (size_t i = 1; i < versions.size() && filled < offset_of_slot(number + 1); ++i) {
+    const size_t at = filled - offset_of_slot(number);
+    versions[i].extent.bits().bytes().copy(plane.data() + at, kExtentBytes - at, at);
+    filled = std::max(filled, versions[i].extent.end);
+  }
   std::fill(plane.data() + std::min<uint64_t>(kExtentBytes, length - offset_of_slot(number)),
             plane.data() + kExtentBytes, '\0');
   return plane;
@@ -73,23 +80,15 @@ std::vector<const Live*> leading_heads(const Row& string) {
   return heads;
 }
 
-std::vector<uint64_t> stored_layers(const KeyRows& key) {
-  std::vector<uint64_t> layers;
-  const auto visit = [&layers](BytesView row_key, BytesView row) {
-    if (holds_live(row)) layers.push_back(layer_in(name_in(row_key).id));
-    return !holds_live(row);
-  };
-  for (size_t searches = 0; searches == layers.size(); ++searches) {
-    const RowId after = extent_row(layers.empty() ? 0 : layers.back(), UINT64_MAX).id;
-    key.walk_items(RowTag::extent, {after.data(), after.size()}, std::cref(visit));
+ExtentString::ExtentString(const KeyState& key, const Live& head) : key_(&key) {
+  for (const Live& other : key.string().live) {
+    if (!are_of_one_family(head, other) || (other.dot != head.dot && canary("layer_of_winner_alone")))
+      continue;
+    std::ranges::copy(layers_of(other), std::back_inserter(layers_));
+    if (!canary("bit_overtakes_its_room")) reach_of_heads_ = std::max(reach_of_heads_, reach_of(other));
   }
-  return layers;
-}
-
-ExtentString::ExtentString(const KeyState& key, const Live& head) : key_(&key), layers_{layer_of(head)} {
-  for (const Live& other : key.string().live)
-    if (other.dot != head.dot && are_of_one_family(head, other) && !canary("layer_of_winner_alone"))
-      layers_.push_back(layer_of(other));
+  std::ranges::sort(layers_);
+  layers_.erase(std::unique(layers_.begin(), layers_.end()), layers_.end());
 }
 
 std::optional<ExtentString> ExtentString::shown_by(const KeyState& key) {
@@ -97,9 +96,67 @@ std::optional<ExtentString> ExtentString::shown_by(const KeyState& key) {
   return head != nullptr ? std::optional(ExtentString(key, *head)) : std::nullopt;
 }
 
-uint64_t ExtentString::length() const {
-  if (!length_) length_ = std::max(slot(kReachSlot).end(), slot(kTailSlot).end());
-  return *length_;
+// The bytes between the reach and the tail were appended, so every extent there must be full. The writer of a
+// lone tail has made sure of that. A tail names only the tails that it replaces, so its row retains a context
+// exactly while an earlier tail is in flight.
+const ExtentString::Measures& ExtentString::measures() const {
+  if (measures_) return *measures_;
+  ExtentSlot tail{kTailSlot};
+  std::set<Dot> writers;
+  bool is_early = false;
+  for (const uint64_t layer : layers_) {
+    const Row row = key_->get(extent_row(layer, kTailSlot)).value_or(Row());
+    is_early = is_early || !key_->clock().covers(row.context);
+    for (const Live& value : row.live) {
+      tail.add(extent_row(layer, kTailSlot), value);
+      writers.insert(value.dot);
+    }
+  }
+  demote_deleted(tail);
+  const ExtentSlot padded = slot(kReachSlot);
+  const uint64_t reach = std::max(padded.end(), reach_of_heads_);
+  uint64_t end = tail.end();
+  const auto lacks_root = [this](uint64_t layer) { return !root_of_layer(*key_, layer); };
+  if (end > reach && !canary("gap_reads_as_zeros") &&
+      (is_early || writers.size() > 1 || (layers_.size() > 1 && std::ranges::any_of(layers_, lacks_root)))) {
+    uint64_t from = end - std::min<uint64_t>(end, kValueBytesMax);
+    for (const ExtentSlot::Version& version : tail.versions) from = std::min(from, version.extent.end);
+    end = first_gap(std::max(from, reach), end);
+  }
+  const auto has_first_reach = [&](uint64_t layer) {
+    return padded.versions.empty() ||
+           root_of_layer(*key_, layer).value_or(Live()).dot == padded.versions.front().dot;
+  };
+  return measures_.emplace(Measures{std::max(reach, end), !writers.empty(), end < tail.end(),
+                                    is_early && std::ranges::none_of(layers_, has_first_reach)});
+}
+
+uint64_t ExtentString::first_gap(uint64_t from, uint64_t to) const {
+  walk(slot_at(from), slot_at(to - 1), [&from](const ExtentSlot& one) {
+    if (one.number != slot_at(from)) return false;
+    from = std::max(from, one.end());
+    return true;
+  });
+  return std::min(from, to);
+}
+
+Status ExtentString::check_arrived() const {
+  if (!measures().awaits_bytes || canary("padding_hides_change")) return ok();
+  return {Errc::unavailable,
+          "an earlier change of the string is still on its way from another region; try again soon"};
+}
+
+// The change through which a string survives a delete must win against the deleted changes.
+void ExtentString::demote_deleted(ExtentSlot& slot) const {
+  if (slot.versions.size() < 2 || canary("deleted_line_wins")) return;
+  if (!deletes_) {
+    std::vector<DotSet>& all = deletes_.emplace();
+    for (const uint64_t layer : layers_)
+      std::ranges::move(deletes_of_layer(*key_, layer), std::back_inserter(all));
+  }
+  std::ranges::stable_sort(slot.versions, {}, [this](const ExtentSlot::Version& version) {
+    return std::ranges::count_if(*deletes_, [&](const DotSet& seen) { return seen.contains(version.dot); });
+  });
 }
 
 ExtentSlot ExtentString::slot(uint64_t number) const {
@@ -107,6 +164,7 @@ ExtentSlot ExtentString::slot(uint64_t number) const {
   for (const uint64_t layer : layers_)
     if (const std::optional<Row> row = key_->get(extent_row(layer, number)))
       for (const Live& value : row->live) merged.add(extent_row(layer, number), value);
+  demote_deleted(merged);
   return merged;
 }
 
@@ -129,8 +187,10 @@ void ExtentString::walk(uint64_t first, uint64_t last,
       key_->walk_items_between(RowTag::extent, extent_row(layer, first).id, extent_row(layer, complete).id,
                                false, std::cref(add));
     }
-    for (const auto& [number, merged] : slots)
+    for (auto& [number, merged] : slots) {
+      demote_deleted(merged);
       if (number <= complete && !visit(merged)) return;
+    }
     first = complete + 1;
   }
 }
@@ -138,9 +198,9 @@ void ExtentString::walk(uint64_t first, uint64_t last,
 // The last extent can have surplus bytes, too. They stay in their row after the losing tail has been removed.
 void ExtentString::walk_surplus(const std::function<bool(const ExtentSlot&)>& visit) const {
   walk(slot_at(length()), kLastSlot, [&](const ExtentSlot& one) {
-    const bool is_surplus =
-        offset_of_slot(one.number) >= length() ||
-        (one.bits(length()).words != one.bits().words && slot(kTailSlot).versions.size() > 1);
+    const bool is_surplus = offset_of_slot(one.number) >= length() ||
+                            (one.end() > length() && one.bits(length()).words != one.bits().words &&
+                             slot(kTailSlot).versions.size() > 1);
     return !is_surplus || visit(one);
   });
 }

@@ -28,7 +28,8 @@ struct ExtentSlot {
 
   void add(const RowName& row, const Live& value);
   uint64_t end() const { return versions.empty() ? 0 : versions.front().extent.end; }
-  // Returns the winner's bytes, as far as a string of this length has them.
+  // Returns the winner's bytes, as far as a string of this length has them. If the string reaches beyond the
+  // winner's end, the losers supply the rest.
   BitPlane bits(uint64_t length = UINT64_MAX) const;
 };
 
@@ -36,20 +37,25 @@ struct ExtentSlot {
 const Live* winning_head(const Row& string);
 // Returns the winner among the heads of each family.
 std::vector<const Live*> leading_heads(const Row& string);
-// Returns the layers that have live rows, whether or not they have a head.
-std::vector<uint64_t> stored_layers(const KeyRows& key);
 
 class ExtentString {
  public:
   // The key must outlive the object.
   ExtentString(const KeyRows& key, std::vector<uint64_t> layers) : key_(&key), layers_(std::move(layers)) {}
-  // Reads the family of `head`, whose layer comes first.
+  // Reads the family of `head`.
   ExtentString(const KeyState& key, const Live& head);
   // Returns the string that a read shows, if that string is in extents.
   static std::optional<ExtentString> shown_by(const KeyState& key);
 
   const std::vector<uint64_t>& layers() const { return layers_; }
-  uint64_t length() const;
+  uint64_t length() const { return measures().length; }
+  // Returns the reach for the next head of the string, which then has this length.
+  uint64_t reach_for_head(uint64_t length) const { return has_tail() ? reach_of_heads_ : length; }
+  bool has_tail() const { return measures().has_tail; }
+  // Returns whether the string ends before its winning tail, because appended bytes are missing.
+  bool is_cut() const { return measures().is_cut; }
+  // Returns Errc::unavailable while padding may stand in the place of bytes that are still in flight.
+  Status check_arrived() const;
   ExtentSlot slot(uint64_t number) const;
   // Visits the slots that have values, until the visitor returns false. The visitor may read rows.
   void walk(uint64_t first, uint64_t last, const std::function<bool(const ExtentSlot&)>& visit) const;
@@ -60,9 +66,19 @@ class ExtentString {
   Bytes bytes(uint64_t offset, uint64_t count) const;
 
  private:
+  struct Measures {
+    uint64_t length = 0;
+    bool has_tail = false, is_cut = false, awaits_bytes = false;
+  };
+  const Measures& measures() const;
+  uint64_t first_gap(uint64_t from, uint64_t to) const;
+  void demote_deleted(ExtentSlot& slot) const;
+
   const KeyRows* key_;
   std::vector<uint64_t> layers_;
-  mutable std::optional<uint64_t> length_;
+  uint64_t reach_of_heads_ = 0;
+  mutable std::optional<Measures> measures_;
+  mutable std::optional<std::vector<DotSet>> deletes_;
 };
 
 // Replaces each family's heads by one sibling with the string's bytes. A winner of more than `bytes_max`

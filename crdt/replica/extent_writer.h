@@ -1,13 +1,13 @@
 #pragma once
 // Builds one update of a string in extents (rule 84 of docs/internals/replication.md). The update has a part
-// for each slot that it changes. It leaves an existing head alone, so a concurrent SET, DEL or EXPIRE applies
-// to the whole string.
+// for each slot that it changes. It also replaces the head, so it meets a concurrent SET, DEL or EXPIRE as a
+// write of the whole string would.
 
 #include <map>
 #include <optional>
 
 #include "crdt/deltas/piece.h"
-#include "crdt/replica/extent_string.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/mutation.h"
 
 namespace atolldb::crdt {
@@ -23,7 +23,10 @@ class ExtentWriter {
   // Begins an empty string that expires at `until_ms`. With `clears`, the update removes all that the key
   // holds.
   void begin(uint64_t family, Hlc stamp, uint64_t until_ms, bool clears);
+  // Continues a staged layer, whose root has the timestamp `stamp`.
+  void resume(uint64_t layer, uint64_t family, Hlc stamp, uint64_t until_ms);
 
+  uint64_t layer() const { return layer_; }
   uint64_t length() const { return length_; }
   // The bytes behind the string's end are zeros.
   Bytes read(uint64_t offset, size_t count);
@@ -33,11 +36,13 @@ class ExtentWriter {
   // The next three functions require that the string is long enough.
   void write(uint64_t offset, BytesView bytes);
   void set_bit(uint64_t bit, bool value);
-  // Adds bytes with which the string has begun. Changes of the extent since then stay in effect.
+  // Adds bytes with which the string has begun, unless the slot has a value.
   void add_original(uint64_t slot, const BitPlane& bits);
 
   // Returns nothing if the string is unchanged.
   std::optional<Delta> finish();
+  // Returns the update without a head, so that no read shows its extents.
+  Delta finish_staged();
 
  private:
   struct OpenSlot {
@@ -50,8 +55,9 @@ class ExtentWriter {
   Extent& change(uint64_t slot);
   void lengthen(uint64_t length);
   void add_parts(const ExtentSlot& stored, Extent& extent);
-  void add_head();
-  void journal_other_values();
+  void add_extents();
+  Live next_head() const;
+  void replace_values(std::optional<Live> head);
 
   const KeyState& key_;
   const Dot dot_;
@@ -59,8 +65,10 @@ class ExtentWriter {
   const Extent::Line line_;
   ExtentString stored_;  // This has no layers if the update begins the string.
   uint64_t layer_, length_, until_ms_;
-  std::optional<Live> head_;
-  bool clears_ = false, has_changes_ = false;
+  uint64_t family_ = 0;
+  std::optional<Hlc> first_stamp_;  // This is set if the string has no head yet.
+  LostRuns losers_;
+  bool clears_ = false, creates_key_ = false, writes_bytes_ = false, has_changes_ = false;
   Bytes converted_;
   std::map<uint64_t, OpenSlot> open_;
   Delta delta_;

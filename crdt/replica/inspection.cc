@@ -14,7 +14,7 @@ constexpr size_t kListedNameBytes = 16U << 20;
 
 void inspect_heads(const KeyRows& key, const std::vector<Live>& heads, Inspection& out) {
   for (const Live& head : heads) {
-    const ExtentString string(key, std::vector{layer_of(head)});
+    const ExtentString string(key, layers_of(head));
     Sibling& sibling = *std::ranges::find(out.siblings, head.dot, &Sibling::dot);
     sibling.length = string.length();
     sibling.value = string.bytes(0, kWholeStringBytesMax);

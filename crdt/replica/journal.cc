@@ -4,6 +4,7 @@
 
 #include "crdt/base/size_limits.h"
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
@@ -168,6 +169,9 @@ size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_k
   // A large value triggers the check, too, because it must fit into one sync frame together with its journal.
   const bool much = records >= kManyRecords || bytes >= kManyBytes || written >= kLargeValue;
   if (!much && (records == 0 || !counts_now(delta.dot()))) return 0;
+  const auto truncated = std::ranges::count_if(parts, [](const Part& part) {
+    return part.name.tag == RowTag::journal && !part.live.empty() && is_partial_loss(part.subject);
+  });
   const KeyRows key(replica, of_key);
   std::vector<BoundedRecord> stamped, others;
   const auto visit = [&](BytesView row_key, BytesView row_bytes) {
@@ -194,7 +198,7 @@ size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_k
     ++gone;
   }
   if (gone > 0) sort_parts(parts);
-  return gone;
+  return gone + static_cast<size_t>(truncated);
 }
 }  // namespace
 

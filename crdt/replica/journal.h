@@ -36,8 +36,8 @@ Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::
                                 const Dot& dot);
 
 // Makes a mutator's delta also remove the oldest records, if the key would exceed kJournalRecordsMax or
-// kJournalBytesMax. Returns the number of removed records. Only some updates check the limits, so a key may
-// have a few dozen records more.
+// kJournalBytesMax. Returns the number of removed and of truncated records. Only some updates check the
+// limits, so a key may have a few dozen records more.
 size_t bound_journal(const Replica& replica, Delta& delta);
 // Shrinks an update that is too large to be committed, because it journals a large losing collection. Each
 // key keeps its latest records, and far more than bound_journal() leaves. Returns the number of the others.

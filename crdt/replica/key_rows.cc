@@ -257,6 +257,8 @@ Part KeyRows::seen_part(const RowName& row_name, const Row& row) const {
   part.name = row_name;
   part.context = 0;
   part.extra = uncovered(row.context, row.live);
+  for (const Live& head : rootless_heads_)
+    if (row_name.tag == RowTag::string && !canary("write_removes_early_head")) let_stand(part, head.dot);
   return part;
 }
 

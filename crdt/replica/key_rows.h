@@ -95,6 +95,7 @@ class KeyRows {
   const Replica& replica_;
   KeyView name_;
   Bytes prefix_;
+  std::vector<Live> rootless_heads_;  // KeyState hides these siblings, so seen_part() leaves them standing.
 
  private:
   template <bool kBack>

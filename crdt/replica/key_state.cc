@@ -9,6 +9,7 @@
 #include "crdt/base/prng.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/replica/extent_layers.h"
 #include "crdt/replica/extent_losses.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/row_codec.h"
@@ -89,6 +90,19 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
   if (replica.dated()) apply_time();
   has_item_rows_ = has_item_rows_ || sweeping;
   if (has_item_rows_ && first_collection_ == nullptr) find_first_collection(first_item_tag);
+  if (std::ranges::any_of(string_.row.live, &Live::is_head)) hide_rootless_heads();
+}
+
+// A head without any extents has nothing to wait for, so the next write removes it.
+void KeyState::hide_rootless_heads() {
+  const auto has_root = [this](uint64_t layer) { return root_of_layer(*this, layer).has_value(); };
+  std::erase_if(string_.row.live, [&](const Live& l) {
+    if (!l.is_head() || std::ranges::any_of(layers_of(l), has_root) || canary("head_needs_no_root"))
+      return false;
+    if (std::ranges::any_of(stored_layers(*this), [&l](uint64_t layer) { return names_layer(l, layer); }))
+      rootless_heads_.push_back(l);
+    return altered_ = true;
+  });
 }
 
 void KeyState::apply_time() {
@@ -121,7 +135,9 @@ std::vector<Type> KeyState::hidden_types() const {
 
 bool KeyState::holds_any_value() const {
   if (type() != Type::none || expired_) return true;
-  const auto is_held = [this](const Collection& one) { return has_items_at_any_time(one.tag); };
+  const auto is_held = [this](const Collection& one) {
+    return one.tag != RowTag::extent && has_items_at_any_time(one.tag);
+  };
   return has_item_rows_ && replica_.dated() && std::ranges::any_of(kCollections, is_held);
 }
 
@@ -224,6 +240,10 @@ bool KeyState::hides_many(const Collection& collection, size_t packed_from) cons
 }
 
 bool KeyState::clear_items(const Dot& dot, Delta& delta, size_t rows_max) const {
+  if (has_item_rows_ && clear_spares_layers(*this)) {
+    clear_beside_layers(*this, delta);
+    return true;
+  }
   Part header = seen_part(header_row(), header_.row);
   if (has_item_rows_ && !clear_item_rows(dot, header, delta, rows_max)) return false;
   if (has_item_rows_) ExtentLosses(*this).journal_all(delta);

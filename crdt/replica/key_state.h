@@ -51,6 +51,8 @@ class KeyState : public KeyRows {
   Row& string() { return string_.row; }
   // Returns the string row with its expired values.
   Row stored_string() const { return string_.present ? stored(string_row()) : Row(); }
+  // string() omits these heads, because their layers are still in flight, or have been collected.
+  const std::vector<Live>& rootless_heads() const { return rootless_heads_; }
   const std::vector<HeldRow>& totals() const { return totals_; }
   // Whether item rows are stored, with or without a live dot.
   bool has_item_rows() const { return has_item_rows_; }
@@ -91,6 +93,7 @@ class KeyState : public KeyRows {
   friend class Replica;  // takes the rows over in remember()
 
   void apply_time();
+  void hide_rootless_heads();
   void find_first_collection(RowTag from);
   bool clear_item_rows(const Dot& dot, Part& header, Delta& delta, size_t rows_max) const;
 

@@ -16,6 +16,7 @@ namespace {
 // adds the incoming sync. Version 3 adds the Sweeps and AheadDots, and is written only if there are any.
 constexpr uint64_t kStateVersionOldest = 1, kStateVersionPlain = 2, kStateVersion = 3;
 constexpr size_t kStateFields[] = {0, 4, 5, 7};
+constexpr size_t kRowOfHeadsBytesMax = 16U << 10;  // A larger string row has a whole value.
 
 void read_waiting(Reader& reader, PartitionId partition, WaitingRows& waiting) {
   const size_t fields = reader.array();
@@ -170,13 +171,16 @@ Type Replica::type(KeyView key) const {
   if (sweeps_.find(rows.prefix()) != nullptr) return KeyState(*this, key, KeyState::to_read).type();
   Type out = Type::none;
   bool undecided = false;  // True if the walk stopped early, so that later rows may decide the type.
+  bool may_have_head = false;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowTag tag = name_in(row_key).tag;
     if (holds_live(bytes)) out = key_type_of(tag);
+    may_have_head = tag == RowTag::string && is_dated(bytes) && bytes.size() <= kRowOfHeadsBytesMax;
     undecided = out == Type::none && (is_item(tag) || tag == RowTag::journal);
     return out == Type::none && !undecided;
   };
   rows_.walk(rows.prefix(), key_end(rows.prefix()), std::cref(visit));
+  if (may_have_head) return KeyState(*this, key, KeyState::to_read).type();
   if (!undecided) return out;
   for (const Collection& collection : kCollections)
     if (rows.has_items(collection.tag)) return key_type_of(collection.tag);
@@ -199,6 +203,7 @@ std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
   }
   Row decoded = decode_stored(row.name, bytes);
   if (any_field_ttl(decoded.live)) return std::nullopt;  // Very many expired fields may follow.
+  if (std::ranges::any_of(decoded.live, &Live::is_head)) return std::nullopt;  // A head needs its root.
   if (tag == RowTag::string) time_.enter_key(*this, row.prefix, decoded);
   time_.strip(*this, row.prefix, row.name, decoded);
   return decoded.live.empty() ? Type::none : key_type_of(tag);

@@ -122,6 +122,7 @@ class Replica {
   using PlainFields = std::vector<std::pair<RowName, Digest>>;  // These rows have one value and no TTL.
   void remember(KeyState&& key, PlainFields&& fields = {});
   const Origin& origin() const { return origin_; }
+  bool is_copy() const { return is_copy_; }  // Drafts and snapshots are copies.
   void set_origin(const Origin& origin) { origin_ = origin; }
   // A mutator that would pass more rows to remove them returns needs_portions() instead (rule 90 of
   // docs/internals/replication.md). A caller that can make portions sets the limit for one mutator.

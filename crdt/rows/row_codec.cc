@@ -193,7 +193,7 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
     if (l.superseded && l.until_ms == kNever && !l.is_field_timer)
       return "a superseded value without a deadline";
   for (const Live& l : live)
-    if (l.is_head() && (tag != RowTag::string || l.value.size() != kHeadValueBytes))
+    if (l.is_head() && (tag != RowTag::string || !is_head_value(l.value)))
       return "an invalid head of a string";
   if (has_lives && tag != RowTag::field && tag != RowTag::journal && any_field_ttl(live))
     return "the TTL of a field outside a hash";

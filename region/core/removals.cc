@@ -5,7 +5,9 @@
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/replica/extent_layers.h"
 #include "region/core/replica/partial_expiry.h"
+#include "region/core/state/cut_off.h"
 #include "region/core/state/key_observer.h"
 
 namespace atolldb::region {
@@ -17,6 +19,7 @@ constexpr size_t kBaselinesAStep = 20, kBaselinesBesideClients = 4;
 // Each delete of a collection or counter leaves a baseline, so a step grows with the backlog to keep up.
 constexpr size_t kStepsForBaselineBacklog = 1'000;
 constexpr size_t kContextsAStep = 20, kContextsBesideClients = 4;
+constexpr size_t kHurriedAStep = 50;
 constexpr Duration kRest = Duration::seconds(1);
 // Other replicas check an expired key this much later. By then the coordinator has usually removed the key.
 constexpr uint64_t kFollowsAfterMs = 60'000;
@@ -28,7 +31,9 @@ uint64_t look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
   partition.tell_time();
   const crdt::Expired found = crdt::remove_expired(partition.data(), key, {{}, 1});
   // The time is rounded, so that several entries of one key in the expiry index collapse into one.
-  return found.delta ? (now_ms / kPostponedExpiryMs + 2) * kPostponedExpiryMs : found.next_ms;
+  const uint64_t postponed_ms = (now_ms / kPostponedExpiryMs + 2) * kPostponedExpiryMs;
+  if (found.delta) return postponed_ms;
+  return found.has_marked_layers ? std::min(postponed_ms, found.next_ms) : found.next_ms;
 }
 
 // Removes what has expired by `up_to_ms`, and returns when to check the key again. An index entry at time 1
@@ -47,13 +52,34 @@ bool Removals::step() {
   for (size_t i = 0; i < partitions_.size(); ++i, ++at) {
     if (at == partitions_.end()) at = partitions_.begin();
     last_ = at->first;
-    if (held_.deadlines.first_of(last_) > now_ms) continue;
+    const uint64_t first_ms = held_.deadlines.first_of(last_);
+    const bool hurries = first_ms <= now_ms + crdt::kStagedLayerMs && has_full_replica(node_, last_);
+    if (first_ms > now_ms && !hurries) continue;
     const auto rest = rests_.find(last_);
     if (rest != rests_.end() && node_.now.monotonic < rest->second) continue;
-    if (step(*at->second, now_ms)) return true;
+    if (step(*at->second, now_ms) || (hurries && hurry_marked_layers(*at->second, now_ms))) return true;
     rests_[last_] = node_.now.monotonic + kRest;
   }
   return false;
+}
+
+// On a full disk, retired layers must not wait for other regions (rule 84). This function passes through the
+// waiting entries, and makes the keys with such layers due at once. Returns false at the end of a pass.
+bool Removals::hurry_marked_layers(Partition& partition, uint64_t now_ms) {
+  if (partition.coordinator() == nullptr) return false;
+  Bytes& after = hurried_[partition.id];
+  const auto entries = held_.deadlines.behind(partition.id, after, kHurriedAStep);
+  for (const DeadlineIndex::Due& one : entries)
+    if (const std::optional<Key> key = crdt::find_key(partition.rows(), one.prefix);
+        key && !crdt::marks_of({partition.data(), *key}).empty())
+      held_.deadlines.note(one.prefix, crdt::kMarkDueAtOnce);
+  const bool goes_on =
+      entries.size() == kHurriedAStep && entries.back().at_ms <= now_ms + crdt::kStagedLayerMs;
+  after = goes_on ? entries.back().name : Bytes();
+  storage::Batch batch;
+  held_.deadlines.drain(batch);
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+  return goes_on;
 }
 
 // Returns the time up to which all other regions' updates have arrived. Asks lagging regions for watermarks.

@@ -41,6 +41,7 @@ class Removals {
   bool is_everywhere(const Partition& partition, const crdt::DotSet& dots) const;
   uint64_t advance_spread(const Partition& partition, uint64_t covered_ms);
   bool step(Partition& partition, uint64_t now_ms);
+  bool hurry_marked_layers(Partition& partition, uint64_t now_ms);
   uint64_t ask_for_watermarks(const Partition& partition, uint64_t now_ms);
   uint64_t marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const;
   void ask_for_horizons();
@@ -53,6 +54,7 @@ class Removals {
   HeldRows& held_;
   const Partitions& partitions_;
   std::map<PartitionId, Spread> spreads_;
+  std::map<PartitionId, Bytes> hurried_;  // hurry_marked_layers() has passed the entries up to these names.
   PartitionId last_{};
   Instant next_horizons_{INT64_MIN}, next_retired_{INT64_MIN};
   std::set<PartitionId> stripping_;       // they have rows that wait for retired nodes

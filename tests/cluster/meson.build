@@ -145,7 +145,7 @@ test('cluster lists, full size', python, args: [files('lists_test.py')],
 test('cluster pieces', python, args: [files('pieces_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster pieces, full size', python, args: [files('pieces_test.py')],
-  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root(), 'ATOLL_CLUSTER_LONG': '1'},
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 test('cluster bits', python, args: [files('bits_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)

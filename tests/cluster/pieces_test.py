@@ -5,12 +5,16 @@ concurrent writes over a real cut between two regions (rule 84)."""
 import json
 import os
 import random
+import re
+import subprocess
 
 from backups import YEAR_2200_MS, BackupTest, pipeline
-from cluster import LONG_RUN, Cluster, insist, long_only, main
+from changes_test import http
+from cluster import ATOLL, LONG_RUN, Cluster, insist, long_only, main, wait_until
 from imports import Follower
 from redis_server import Reference, agrees
 from resp_client import Client
+from upgrade_test import RELEASE_0_5, build_release
 
 LAST_BIT = (1 << 32) - 1 if LONG_RUN else (17 << 23) - 1
 TEXT = random.Random(1).randbytes(300_000)
@@ -30,10 +34,14 @@ def draw_command(dice):
 
 
 class Pieces(BackupTest):
-    def start(self, regions="eu", nodes=1):
-        cluster = Cluster(regions=regions, nodes=nodes, partitions=4)
+    def start(self, regions="eu", nodes=1, program=ATOLL):
+        cluster = Cluster(regions=regions, nodes=nodes, partitions=4, program=program)
         cluster.placement += ["--feed-hours", "1"]
         self.cluster = self.enterContext(cluster)
+        if program != ATOLL:
+            cluster.program = ATOLL
+            cluster.kill("eu-1")
+            cluster.start("eu-1")
         clients = [self.enterContext(Client(cluster.port(name + "-1"), timeout=120)) for name in regions.split(",")]
         for client in clients:
             self.assertEqual(insist(client, "SETBIT", "probe", LAST_BIT, 0), 0)
@@ -46,6 +54,10 @@ class Pieces(BackupTest):
 
     def path(self, name):
         return os.path.join(self.cluster.root, name)
+
+    def changes(self, *words):
+        lines = self.tool("changes", "--once", "--cursor", self.path("cursor"), *words).splitlines()
+        return [one for one in map(json.loads, lines) if "key" in one]
 
     def fill(self, client):
         pipeline(client, [["SET", "b", TEXT], ["SETBIT", "b", LAST_BIT, 1], ["PEXPIREAT", "b", YEAR_2200_MS]])
@@ -83,12 +95,12 @@ class Pieces(BackupTest):
 
         client.call("SETRANGE", "b", 1 << 20, "gone")
         self.tool("backup", "--to", self.path("backup"))
-        self.tool("changes", "--once", "--cursor", self.path("cursor"))
+        self.changes("--pieces")
         pipeline(client, [["SETRANGE", "b", 1 << 20, bytes(4)], ["PEXPIREAT", "b", YEAR_2200_MS],
                           ["SETRANGE", "b", 5, TEXT[5:6]]])
-        events = [json.loads(line) for line in self.tool("changes", "--once", "--cursor", self.path("cursor")).split()]
+        events = self.changes("--pieces")
         self.assertEqual([(one["event"], one["type"], len(one["items"]), len(one["removed"]))
-                          for one in events if "key" in one], [("update", "pieces", 1, 1)])
+                          for one in events], [("update", "pieces", 1, 1)])
         self.tool("backup", "--to", self.path("backup"))
         self.tool("export", "--rdb", self.path("dump.rdb"))
         exported = self.tool("export")
@@ -119,6 +131,60 @@ class Pieces(BackupTest):
         self.tool("import", server.url, "--yes")
         self.assert_filled(client)
 
+    def test_feed_readers_get_whole_strings_unless_they_ask_for_pieces(self):
+        client, = self.start()
+        client.call("APPEND", "log", "x" * 6000)
+        self.assertEqual([one["type"] for one in self.changes()], ["string"])
+        client.call("APPEND", "log", "y")
+        self.assertIn("x" * 6000 + "y", json.dumps(self.changes()))
+        for query, expected in (("", "string"), ("?pieces=true", "pieces")):
+            pages = [http(self.cluster).get(f"/v1/changes/{partition}{query}").json() for partition in range(4)]
+            self.assertEqual([one["type"] for page in pages for one in page["events"] if "key" in one], [expected])
+
+    @long_only
+    def test_the_tools_of_version_0_5_read_a_string_in_pieces(self):
+        release = os.environ.get("ATOLL_RELEASE_0_5") or build_release(RELEASE_0_5)
+        client, = self.start(program=release)
+
+        def old_tool(*words):
+            return subprocess.check_output([release, *words, "-t", self.cluster.topology])
+
+        client.call("SET", "log", "x" * 6000)
+        old_tool("changes", "--once", "--cursor", self.path("cursor"))
+        client.call("APPEND", "log", "y")
+        self.assertIn(b"stored pieces", self.tool("inspect", "log"))
+        whole = b"x" * 6000 + b"y"
+        self.assertIn(whole, old_tool("changes", "--once", "--cursor", self.path("cursor")))
+        self.assertIn(whole, old_tool("export"))
+        old_tool("backup", "--to", self.path("backup"))
+        old_tool("export", "--rdb", self.path("dump.rdb"))
+        for words in (["restore", self.path("backup")], ["import", self.path("dump.rdb")]):
+            client.call("DEL", "log")
+            old_tool(*words, "--yes")
+            self.assertEqual(client.call("GET", "log"), whole)
+
+    @long_only
+    def test_a_replaced_string_takes_bounded_space_and_survives_in_an_absent_region(self):
+        eu, us = self.start("eu,us")
+
+        def stored():
+            found = re.search(rb"stored pieces: (\d+)", self.tool("inspect", "log", "--region", "eu"))
+            return int(found[1]) if found else 0
+
+        eu.call("APPEND", "log", "x" * 10240)
+        self.cluster.atoll("digest", "--wait", "100")
+        self.cluster.cut("eu", "us")
+        for _ in range(20):
+            pipeline(eu, [["DEL", "log"], ["APPEND", "log", "y" * 10240]])
+        eu.call("FLUSHALL")
+        wait_until("six strings are left", lambda: stored() == 60)
+        self.assertEqual((eu.call("DBSIZE"), self.changes("--pieces")), (0, []))
+        us.call("APPEND", "log", "!")
+        self.cluster.heal()
+        wait_until("one string is left", lambda: stored() == 11)
+        self.assertEqual(eu.call("GET", "log"), b"x" * 10240 + b"!")
+        self.assertEqual([(one["event"], len(one["items"])) for one in self.changes("--pieces")], [("put", 12)])
+
     def test_concurrent_changes_merge_or_are_listed(self):
         eu, us = self.start("eu,us")
 
@@ -137,13 +203,12 @@ class Pieces(BackupTest):
                               [["DEL", "gone"], ["SETBIT", "gone", 7, 1]][number]])
         self.cluster.heal()
         ids = conflicts()
-        self.assertEqual(set(ids), {"log", "gone"})
+        self.assertEqual(set(ids), {"log"})
         for client in (eu, us):
-            self.assertEqual(pipeline(client, [["BITCOUNT", "users"], ["GET", "old"], ["EXISTS", "gone"], ["DBSIZE"],
-                                               ["GETRANGE", "log", len(TEXT), -1]]), [200, b"\x3c", 0, 3, b"eu"])
+            self.assertEqual(pipeline(client, [["BITCOUNT", "users"], ["GET", "old"], ["GET", "gone"], ["DBSIZE"],
+                                               ["GETRANGE", "log", len(TEXT), -1]]), [200, b"\x3c", b"A", 4, b"eu"])
         self.cluster.atoll("conflicts", "drop", "--yes", ids["log"])
-        self.cluster.atoll("conflicts", "restore", "--yes", ids["gone"])
-        self.assertEqual((conflicts(), us.call("GET", "gone")), ({}, b"A"))
+        self.assertEqual(conflicts(), {})
 
 
 if __name__ == "__main__":

@@ -1,151 +1,13 @@
 #include "tests/sim/extent_history.h"
 
 #include <algorithm>
-#include <deque>
+#include <map>
 #include <set>
 
-#include "crdt/deltas/extent_items.h"
-#include "crdt/replica/conflicts.h"
-#include "crdt/replica/expiry.h"
-#include "crdt/replica/extent_losses.h"
-#include "crdt/replica/journal.h"
-#include "crdt/replica/pieces.h"
-#include "region/core/operations/mutate_expiry.h"
-#include "region/core/operations/reads.h"
-#include "region/core/scheduler/key_draft.h"
-#include "tests/crdt/map_rows.h"
-#include "tests/sim/stage.h"
+#include "tests/sim/extent_regions.h"
 
 namespace atolldb::sim {
 namespace {
-
-using region::Op;
-using region::Request;
-
-class ExtentRegions {
- public:
-  explicit ExtentRegions(uint64_t seed) : dice_(seed) {
-    for (uint16_t i = 0; i < 3; ++i) sites_.emplace_back(i, dice_.chance(1, 2) ? 2 : 1000);
-  }
-
- protected:
-  struct Site {
-    Site(uint16_t number, size_t cleared_at_once_max)
-        : next{{static_cast<NodeNumber>(number + 1), 1, 7}, 1},
-          data(PartitionId{0}, {{1, 2}, 1}, rows, cleared_at_once_max) {
-      data.set_origin({.region = RegionId{number}, .regions = 3, .records_basis = true, .has_extents = true});
-    }
-    Dot next;
-    crdt::MapRows rows;
-    crdt::Replica data;
-    std::deque<crdt::Delta> inbox;
-  };
-
-  static Request of(Op op, Bytes value = {}, int64_t amount = 0) {
-    Request request{.op = op, .key = Key("k"), .value = std::move(value)};
-    request.amount = amount;
-    return request;
-  }
-  static Request bit(uint64_t at, bool value = true) {
-    return bit_request("k", static_cast<uint32_t>(at), value);
-  }
-  static Request expire(uint64_t ms) {
-    Request request = of(Op::expire);
-    request.expiry = {region::Expiry::Kind::in, ms};
-    return request;
-  }
-
-  crdt::Hlc tick(uint64_t ms = 1) {
-    now_ms_ += ms;
-    for (Site& site : sites_) site.data.set_time(now_ms_);
-    return crdt::Hlc::from_wall(now_ms_);
-  }
-  void publish(size_t at, const std::optional<crdt::Delta>& delta) {
-    if (!delta) return;
-    const auto decoded = crdt::decode_update(crdt::encode(*delta));
-    expect(decoded.has_value(), "an update cannot be decoded: " + (decoded ? "" : decoded.error().message));
-    sites_[at].data.apply(*decoded);
-    ++sites_[at].next.counter;
-    for (Site& other : sites_)
-      if (&other != &sites_[at]) other.inbox.push_back(*decoded);
-  }
-  void run(size_t at, const std::vector<Request>& writes) {
-    Site& site = sites_[at];
-    region::KeyDraft draft(site.data, "k",
-                           {.first_dot = site.next,
-                            .stamp = tick(),
-                            .direct = dice_.chance(1, 2) ? &site.data : nullptr,
-                            .origin = site.data.origin()});
-    for (const Request& write : writes) draft.perform(write);
-    publish(at, draft.take_update(site.next));
-  }
-  void put_back(size_t at, const Bytes& hash, std::vector<crdt::PieceItem> items) {
-    crdt::PutBack put{
-        .piece = {.key = Key("k"), .kind = crdt::Piece::Kind::extents, .items = std::move(items)},
-        .time_ms = 1,
-        .context_items = {{.name = hash}}};
-    publish(at, crdt::put_back(sites_[at].data, std::move(put), sites_[at].next, tick())->delta);
-  }
-  // An update may overtake any update that it does not name as its predecessor.
-  void deliver(size_t at, bool in_order = true) {
-    Site& site = sites_[at];
-    if (site.inbox.empty()) return;
-    auto update = site.inbox.begin() + static_cast<ptrdiff_t>(in_order ? 0 : dice_.below(site.inbox.size()));
-    if (!site.data.clock().covers(update->after)) update = site.inbox.begin();
-    site.data.apply(*update);
-    site.inbox.erase(update);
-  }
-  void settle() {
-    for (size_t at = 0; at < sites_.size(); ++at) {
-      while (!sites_[at].inbox.empty()) deliver(at);
-      const Bytes before = value(at);
-      while (sites_[at].data.sweeping()) sites_[at].data.sweep(100);
-      expect(sites_[at].data.digest() == sites_[0].data.digest() && before == value(), "the regions differ");
-    }
-  }
-  void remove_expired() {
-    settle();
-    publish(0, crdt::remove_expired(sites_[0].data, "k", sites_[0].next).delta);
-  }
-
-  region::Response read(const Request& request, size_t at = 0) {
-    return region::read_value(sites_[at].data, request);
-  }
-  Bytes value(size_t at = 0) { return read(of(Op::get), at).value; }
-  size_t layers() { return crdt::stored_layers(crdt::KeyRows(sites_[0].data, "k")).size(); }
-  std::vector<crdt::Conflict> conflicts(size_t at = 0) {
-    std::vector<crdt::Conflict> all;
-    for (const auto& [key, place] : crdt::find_conflicts(sites_[at].data, {}, {}, SIZE_MAX).places)
-      std::ranges::move(crdt::conflicts_at(sites_[at].data, key, place), std::back_inserter(all));
-    return all;
-  }
-  bool is_in_conflict(BytesView text) {
-    return std::ranges::any_of(
-        conflicts(), [text](const crdt::Conflict& one) { return one.value.find(text) != Bytes::npos; });
-  }
-  void restore(size_t at, const crdt::Conflict& conflict) {
-    const crdt::Hlc stamp = tick();
-    auto write = crdt::write_back(sites_[at].data, "k", conflict, {}, sites_[at].next, stamp);
-    if (!write || !write->delta) return;
-    region::give_deadline(sites_[at].data, of(Op::restore), stamp, *write);
-    publish(at, write->delta);
-  }
-  void drop(size_t at, const crdt::Conflict& conflict) {
-    crdt::Mutation write;
-    crdt::drop_extent_losses({sites_[at].data, "k", crdt::KeyState::to_read}, {conflict}, sites_[at].next,
-                             write);
-    publish(at, write.delta);
-  }
-  Request set_with_context(size_t at) {
-    Request write = of(Op::set_context, "resolved");
-    write.args = {read(of(Op::siblings), at).value};
-    return write;
-  }
-
-  Prng dice_;
-  std::deque<Site> sites_;
-  uint64_t now_ms_ = 1'800'000'000'000;
-};
 
 class ExtentHistory : ExtentRegions {
  public:
@@ -155,11 +17,93 @@ class ExtentHistory : ExtentRegions {
 
   void reset_meets_bit() {
     race({bit(0)}, {of(Op::del), bit(1)}, {bit(2)});
-    expect(value() == "@" && is_in_conflict("0:1:\xa0,1"),
-           "a reset leaves old bits, or drops a concurrent bit silently");
+    expect(value() == "\xe0" && conflicts().empty(), "a bitmap does not survive a concurrent reset");
     run(1, {of(Op::del)});
+    expect(crdt::only_removes(sites_[0].inbox.back()), "a full disk would refuse a delete");
     settle();
-    expect(layers() == 0 && conflicts().size() == 1, "a delete does not move an orphan to the journal");
+    expect(
+        !crdt::KeyState(sites_[0].data, "k", crdt::KeyState::to_read).has_item_rows() && conflicts().empty(),
+        "a deleted bitmap leaves rows");
+  }
+  void delete_meets_change() {
+    Request member = of(Op::sadd);
+    member.args = {"member"};
+    race({of(Op::append, base_), expire(1000)}, {}, {});
+    run(1, {of(Op::append, "kept")});
+    run(0, {of(Op::append, "gone")});
+    run(0, {of(Op::del), member});
+    run(0, {of(Op::del)});
+    collect(0);
+    expect(!read(of(Op::type)).found && conflicts().empty(), "a retired string shows");
+    settle();
+    expect(value() == base_ + "kept", "a change does not survive a concurrent delete");
+    tick(1000);
+    expect(!read(of(Op::type)).found, "a string loses its TTL when it survives a delete");
+  }
+  void set_meets_change() {
+    race({of(Op::append, base_)}, {of(Op::set, "earlier")}, {of(Op::append, "1")});
+    expect(value() == base_ + "1" && is_in_conflict("earlier"), "a later change loses against SET");
+    race({}, {of(Op::append, "2")}, {of(Op::set, "later")});
+    expect(value() == "later" && is_in_conflict(base_ + "12"), "an earlier change is not kept whole");
+  }
+  void retired_strings_are_bounded() {
+    race({of(Op::append, base_)}, {}, {});
+    for (const bool collects : {true, false}) {
+      for (size_t round = 0; round < crdt::kRetiredStringsMax + 2; ++round) {
+        run(0, {of(Op::del), bit(round)});
+        if (collects) collect(0);
+        expect(layers() <= 1 + (collects ? 2 * crdt::kRetiredStringsKept : crdt::kRetiredStringsMax + 1),
+               "retired strings pile up");
+      }
+      run(1, {of(Op::append, "away")});
+      settle();
+      expect(collects ? value() == base_ + "away" : is_in_conflict("awayaway"),
+             "the change of an absent region is lost");
+    }
+    sites_[0].data.set_origin({.has_extents = true});
+    run(0, {of(Op::del)});
+    expect(layers() == 0, "a single region retires a string");
+  }
+  void full_disk_meets_change() {
+    race({of(Op::append, Bytes(600'000, '.'))}, {}, {});
+    run(0, {of(Op::del)});
+    collect(0, {}, true);
+    expect(layers() == 0, "a full disk keeps a retired string");
+    run(1, {of(Op::append, "late")});
+    settle();
+    expect(!read(of(Op::type)).found && is_in_conflict("late"),
+           "a change of a dropped string shows, or is not listed");
+    race({of(Op::set, "new")}, {}, {});
+    expect(layers() == 0 && conflicts().size() == 1,
+           "a change of a dropped string does not reach the journal");
+  }
+  void changes_overtake() {
+    overtaking({of(Op::set, base_)}, of(Op::append, "1"), of(Op::append, "2"));
+    expect(value(2) == base_, "a change that overtakes the conversion hides the value");
+    overtaking({}, of(Op::append, base_), of(Op::append, "3"));
+    expect(value(2) == base_ + "12", "an APPEND shows before an earlier one");
+    overtaking({}, of(Op::append, base_), of(Op::setrange, "4", 20'000));
+    expect(value(2).find('\0') == Bytes::npos, "padding stands in the place of an APPEND");
+    overtaking({of(Op::del)}, bit(0), bit(1));
+    run(2, {bit(2)});
+    overtaking({}, bit(90'000), bit(50'000));
+    run(2, {bit(20'000)});
+    settle();
+    expect(read(of(Op::bitcount)).number == 6 && conflicts().empty(),
+           "a bit that overtakes another one is lost");
+    overtaking({}, of(Op::setrange, "unseen", 3000), bit(3));
+    run(2, {of(Op::del)});
+    settle();
+    expect(is_in_conflict("unseen"), "a delete drops an overtaken change silently");
+  }
+  void busy_rivals_agree() {
+    for (const size_t at : {0, 1}) run(at, {of(Op::set, std::to_string(at)), bit(100)});
+    for (uint64_t round = 0; round < 6; ++round)
+      for (const size_t at : {0, 1}) {
+        if (round > 1) deliver(at);
+        run(at, {bit(200 + 2 * round + at)});
+      }
+    expect(value(0).front() == value(1).front(), "two busy regions each keep their own string");
   }
   void ranges_meet() {
     race({of(Op::set, base_)}, {of(Op::setrange, "AA", 10), of(Op::setrange, "C", 2000)},
@@ -175,6 +119,8 @@ class ExtentHistory : ExtentRegions {
     run(0, {of(Op::setrange, "!", 9000)});
     expect(value() == base_ + "A" + Bytes(3999, '\0') + "!" && is_in_conflict("Bend"),
            "a losing APPEND shows, or is not journalled");
+    race({of(Op::del), of(Op::append, base_)}, {of(Op::append, Bytes(120, 'A'))}, {of(Op::append, base_)});
+    expect(value().size() == 5 * crdt::kExtentBytes, "a losing APPEND shows behind a full extent");
   }
   void expiry_meets_write() {
     race({of(Op::append, base_)}, {expire(100)}, {of(Op::append, "late")});
@@ -201,6 +147,7 @@ class ExtentHistory : ExtentRegions {
     expect(value() == base_ + "kept", "a conversion does not survive a delete");
     race({of(Op::set, base_)}, {of(Op::append, "lost")}, {of(Op::set, "new")});
     run(0, {bit(0, false), of(Op::append, "er")});
+    settle();
     expect(value() == "newer" && layers() == 0 && is_in_conflict(base_ + "lost"),
            "a losing conversion is not journalled whole");
   }
@@ -211,33 +158,37 @@ class ExtentHistory : ExtentRegions {
     run(0, {outdated});
     expect(is_in_conflict("unread"), "a context replaces a later write");
     run(0, {set_with_context(0)});
+    settle();
     expect(conflicts().empty() && layers() == 0, "a context does not replace what it has read");
   }
   void restores_meet() {
-    const std::vector<crdt::PieceItem> items = crdt::piece_in_extents(base_).items;
-    for (const size_t at : {0, 1}) put_back(at, "saved", {items[0], items[1]});
+    for (const size_t at : {0, 1}) put_back(at, base_, 0, 2);
+    put_back(0, Bytes(5000, 'x'), 2, 6);
+    for (const size_t at : {0, 1}) put_back(at, base_, 2, 6);
     run(1, {bit(39'999)});
-    put_back(0, "other", {crdt::piece_in_extents(Bytes(5000, 'x')).items[2]});
-    put_back(1, "saved", items);
     settle();
     expect(value() == base_.substr(1) + "/" && conflicts().empty(), "restores do not yield the saved string");
   }
-
-  void writes_overtake_restore() {
-    const std::vector<crdt::PieceItem> items = crdt::piece_in_extents(base_).items;
-    put_back(0, "saved", {items[0]});
+  void restore_is_interrupted() {
+    constexpr auto kReplace = crdt::PutBackMode::replace;
+    race({of(Op::set, "old")}, {}, {});
+    put_back(0, base_, 0, 2, kReplace);
+    put_back(0, base_, 4, 6, kReplace);
     settle();
-    run(0, {of(Op::setrange, "here", 0)});
-    run(1, {of(Op::append, "there")});
-    put_back(0, "saved", items);
+    expect(value() == "old" && conflicts().empty(), "a part of a restored string shows");
+    tick(crdt::kStagedLayerMs);
     settle();
-    expect(conflicts().size() == 2, "a write during a restore drops saved bytes silently");
+    expect(layers() == 0 && conflicts().empty(), "an abandoned restore leaves rows");
+    for (const size_t first : {0, 0, 2, 4, 4}) put_back(0, base_, first, first + 2, kReplace);
+    deliver(1);
+    overtake(1);
+    expect(value() == base_ && value(1) == "old", "a restored string is incomplete");
   }
   void loser_is_journalled_twice() {
     run(0, {of(Op::append, base_)});
+    run(0, {of(Op::append, "more")});
     run(1, {of(Op::set, "winner")});
     deliver(1);
-    run(0, {of(Op::append, "more")});
     deliver(0);
     for (const size_t at : {0, 1}) run(at, {of(Op::del)});
     settle();
@@ -248,6 +199,7 @@ class ExtentHistory : ExtentRegions {
       race({of(Op::del)}, {of(Op::set, "old"), loser}, {of(Op::set, "a"), bit(0), expire(100)});
       const size_t listed = conflicts().size();
       run(0, {bit(9)});
+      settle();
       expect(layers() == 1 && conflicts().size() == listed,
              "a write does not move a losing value to the journal");
       tick(200);
@@ -263,10 +215,16 @@ class ExtentHistory : ExtentRegions {
   void large_appends_meet() {
     race({of(Op::append, base_)}, {of(Op::append, Bytes(100'000, 'A'))},
          {of(Op::append, Bytes(9'000'000, 'B'))});
+    expect(conflicts().size() == 2, "a run of lost extents is not one conflict");
     run(0, {of(Op::del)});
     int64_t kept = 0;
     for (const crdt::Conflict& conflict : conflicts()) kept += std::ranges::count(conflict.value, 'B');
     expect(kept == 9'000'000 && conflicts().size() == 2, "the journal lacks a part of a large APPEND");
+  }
+  void large_loss_is_counted() {
+    race({}, {of(Op::append, Bytes(crdt::kValueBytesMax, 'A')), of(Op::append, "!")}, {of(Op::set, "later")});
+    run(0, {of(Op::del)});
+    expect(dropped_ == 1, "the journal drops a part of a loss without counting it");
   }
   void costs_stay_small() {
     const auto bytes_sent = [this] { return crdt::encode(sites_[1].inbox.back()).size(); };
@@ -314,7 +272,8 @@ class ExtentHistory : ExtentRegions {
     }
   }
 
-  // The oracle is a set in which an addition wins against a concurrent removal.
+  // The oracle is a set in which an addition wins against a concurrent removal. A deleted bit may survive
+  // together with a concurrent change.
   void concurrent_bits() {
     std::map<uint64_t, crdt::DotSet> added;
     const bool deletes = dice_.chance(1, 4);
@@ -327,6 +286,7 @@ class ExtentHistory : ExtentRegions {
       const uint64_t chosen = dice_.below(3) + 100'000 * dice_.below(2);
       if (dice_.chance(3, 5)) {
         deliver(at);
+        collect(at);
       } else if (deletes && dice_.chance(1, 10) && read(of(Op::type), at).found) {
         for (auto& [any, dots] : added) dots.subtract(sites_[at].data.clock());
         run(at, {of(Op::del)});
@@ -339,7 +299,8 @@ class ExtentHistory : ExtentRegions {
     settle();
     if (deletes && !conflicts().empty()) return;
     for (const auto& [one, dots] : added)
-      expect(has_bit(one, 0) != dots.empty(), "the bit " + std::to_string(one) + " is wrong");
+      expect(has_bit(one, 0) != dots.empty() || (deletes && dots.empty()),
+             "the bit " + std::to_string(one) + " is wrong");
     expect(conflicts().empty(), "bits conflict");
   }
 
@@ -351,6 +312,7 @@ class ExtentHistory : ExtentRegions {
     for (int round = 0; round < 30; ++round) {
       const size_t at = dice_.below(regions);
       deliver(dice_.below(regions), regions == 2);
+      expect(value(at).find('\0') == Bytes::npos, "the log has a gap");
       if (dice_.chance(1, 3)) continue;
       Bytes text;
       for (uint64_t left = 1 + dice_.below(6); left > 0; --left)
@@ -359,12 +321,40 @@ class ExtentHistory : ExtentRegions {
       logs.insert(value(at));
     }
     settle();
-    expect((logs.contains(value()) && value().find('\0') == Bytes::npos) ||
-               (regions == 3 && !conflicts().empty()),
-           "no region has written the log");
+    expect(value().find('\0') == Bytes::npos, "the log has a gap");
+    expect(logs.contains(value()) || (regions == 3 && !conflicts().empty()), "no region has written the log");
     Bytes kept = value();
     for (const crdt::Conflict& conflict : conflicts()) kept += conflict.value;
     for (const Bytes& word : words) expect(kept.find(word) != Bytes::npos, word + " has vanished");
+  }
+
+  // No write has a zero byte or pads the string. A word may vanish only if a delete has seen it.
+  void appends_and_deletes() {
+    std::map<Bytes, Dot> words;
+    const bool in_order = dice_.chance(1, 2);
+    race({of(Op::append, Bytes(5120, '.'))}, {}, {});
+    for (int round = 0; round < 80; ++round) {
+      const size_t at = dice_.below(3), kind = dice_.below(40);
+      if (kind < 26) {
+        deliver(at, in_order);
+      } else if (kind < 28) {
+        collect(at, {}, dice_.chance(1, 3));
+      } else if (kind < 30) {
+        std::erase_if(words, [&](const auto& word) { return sites_[at].data.clock().contains(word.second); });
+        run(at, {kind == 28 ? of(Op::del) : of(Op::set, Bytes(5120, '.'))});
+      } else {
+        const Bytes word = "<" + std::to_string(1000 + round) + ">";
+        const size_t size = value(at).empty() ? 5120 : 256 * (1 + dice_.below(10));
+        if (in_order) words[word] = sites_[at].next;
+        run(at, {of(Op::append, word + Bytes(size - word.size(), '-'))});
+      }
+      expect(value(at).find('\0') == Bytes::npos, "a read shows zeros");
+    }
+    settle();
+    Bytes kept = value();
+    expect(kept.find('\0') == Bytes::npos, "zeros stay");
+    for (const crdt::Conflict& conflict : conflicts()) kept += conflict.value;
+    for (const auto& [word, dot] : words) expect(kept.find(word) != Bytes::npos, word + " has vanished");
   }
 
   void anything() {
@@ -375,6 +365,7 @@ class ExtentHistory : ExtentRegions {
       for (Request& write : writes) write = draw_any_write();
       run(at, dice_.chance(1, 10) ? std::vector{set_with_context(at)} : writes);
       if (dice_.chance(1, 15)) remove_expired();
+      collect(at, {}, dice_.chance(1, 10));
       if (const auto all = dice_.chance(1, 5) ? conflicts(at) : std::vector<crdt::Conflict>(); !all.empty())
         dice_.chance(1, 2) ? restore(at, all[dice_.below(all.size())]) : drop(at, all.back());
     }
@@ -390,6 +381,15 @@ class ExtentHistory : ExtentRegions {
     run(0, first);
     run(1, second);
     settle();
+  }
+  // The second write follows the first, and reaches the third region alone.
+  void overtaking(const std::vector<Request>& before, const Request& first, const Request& second) {
+    settle();
+    race(before, {}, {});
+    run(1, {first});
+    deliver(0);
+    run(0, {second});
+    overtake(2);
   }
   bool has_bit(uint64_t one, size_t at) {
     return read(bit_request("k", static_cast<uint32_t>(one), {}), at).values.at(0) == "1";
@@ -448,12 +448,19 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::costs_stay_small,
                                 &H::write_meets_losers,
                                 &H::append_meets_range,
-                                &H::large_appends_meet,
-                                &H::writes_overtake_restore,
+                                &H::restore_is_interrupted,
                                 &H::loser_is_journalled_twice,
-                                &H::older_nodes_get_whole_strings};
+                                &H::older_nodes_get_whole_strings,
+                                &H::delete_meets_change,
+                                &H::set_meets_change,
+                                &H::retired_strings_are_bounded,
+                                &H::full_disk_meets_change,
+                                &H::changes_overtake,
+                                &H::busy_rivals_agree,
+                                &H::large_appends_meet,
+                                &H::large_loss_is_counted};
   constexpr std::array kHistories{&H::writes_in_turn, &H::concurrent_bits, &H::concurrent_appends,
-                                  &H::anything};
+                                  &H::appends_and_deletes, &H::anything};
   const auto run =
       seed - 1 < kStories.size() ? kStories.at(seed - 1) : kHistories.at(seed % kHistories.size());
   return what_fails([=] { (ExtentHistory(seed).*run)(); });

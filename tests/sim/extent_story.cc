@@ -25,11 +25,12 @@ class ExtentStory {
     sometimes(8, [this](uint32_t at) { set_new_bit(bits_, at); });
     sometimes(2, [this](uint32_t at) { expire(bits_.key, at, 1'000'000'000 + dice_.below(1'000)); });
     sometimes(2, [this](uint32_t at) { restore(at, 0); });
-    sometimes(6, [this](uint32_t at) { append(at); });
+    sometimes(6, [this](uint32_t at) { append(log_, at); });
     sometimes(6, [this](uint32_t at) { set_new_bit(brief_, at); });
     sometimes(3, [this](uint32_t at) { expire(brief_.key, at, 1 + dice_.below(5'000)); });
     sometimes(1,
               [this](uint32_t at) { send(at, {.op = Op::del, .key = brief_.key}, [](const Response&) {}); });
+    sometimes(5, [this](uint32_t at) { dice_.chance(1, 4) ? drain(at) : append(drained_, at); });
   }
 
   Verdict finish() {
@@ -39,7 +40,7 @@ class ExtentStory {
              "the replicas do not converge");
       for (uint32_t at = 0; at < plan_.lasting_regions; ++at) {
         for (const Bitmap* bitmap : {&bits_, &saved_, &brief_}) judge(*bitmap, at);
-        judge_log(at);
+        for (const Log* log : {&log_, &drained_}) judge(*log, at);
       }
     });
     if (wrong) verdict_.fail(*wrong);
@@ -51,6 +52,12 @@ class ExtentStory {
   struct Bitmap {
     Bytes key;
     std::map<uint32_t, std::optional<bool>> bits = {};  // A bit without a value may be 0 or 1.
+  };
+  struct Log {
+    Bytes key;
+    std::map<Bytes, size_t> words = {};  // This counts how often each acknowledged word was appended.
+    Bytes taken = {};                    // GETDEL has returned these bytes.
+    bool is_known = true;                // Every GETDEL has had a reply.
   };
   static constexpr uint32_t kBitsApart = 40'000, kSavedBytes = 20'000;
 
@@ -121,25 +128,36 @@ class ExtentStory {
     if (step == 2) return set_new_bit(saved_, at);
     crdt::PutBack put{.piece = {.key = saved_.key, .kind = crdt::Piece::Kind::extents},
                       .time_ms = 1,
-                      .context_items = {{.name = "hash"}}};
+                      .context_items = {crdt::SavedPortion{"hash", uint64_t{2} * step, step == 1}.item()}};
     const uint32_t offset = 4096 * step;
     if (step == 0) put.piece.items.push_back(crdt::length_item(kSavedBytes));
     crdt::append_extent_items(put.piece.items, offset, "\x80");
     saved_.bits.try_emplace(8 * offset);
     send(at, region::put_back_request(put), [=, this](const Response& response) {
       if (response.outcome != Outcome::done) return;
-      saved_.bits[8 * offset] = true;
+      if (response.number == static_cast<int64_t>(crdt::PutBackResult::other_list)) return;
+      if (step == 1) saved_.bits[0] = saved_.bits[8 * offset] = true;
       restore(at, step + 1);
     });
   }
 
-  void append(uint32_t at) {
+  void append(Log& log, uint32_t at) {
     const Bytes word = "<" + std::to_string(100'000 + ++numbers_) + ">";
-    Request request{.op = Op::append, .key = log_};
-    for (uint64_t left = 1 + dice_.below(500); left > 0; --left) request.value += word;
-    const size_t size = request.value.size();
-    send(at, std::move(request), [=, this](const Response& response) {
-      if (response.outcome == Outcome::done) words_[word] = size / word.size();
+    Request request{.op = Op::append, .key = log.key};
+    const size_t count =
+        1 + dice_.below(500) + (&log == &drained_ ? crdt::kWholeStringBytesMax / word.size() : 0);
+    for (size_t left = count; left > 0; --left) request.value += word;
+    send(at, std::move(request), [=, &log](const Response& response) {
+      if (response.outcome == Outcome::done) log.words[word] = count;
+    });
+    send(at, {.op = Op::get, .key = log.key}, [this](const Response& response) {
+      if (response.value.find('\0') != Bytes::npos) verdict_.fail("a read of a log shows zeros");
+    });
+  }
+  void drain(uint32_t at) {
+    send(at, {.op = Op::getdel, .key = drained_.key}, [this](const Response& response) {
+      drained_.taken += response.value;
+      drained_.is_known = drained_.is_known && response.outcome != Outcome::unknown;
     });
   }
 
@@ -159,6 +177,9 @@ class ExtentStory {
     const std::vector<region::ConflictEntry> found = conflicts(bitmap.key, at);
     const bool has_whole = std::ranges::count(found, crdt::Type::none, &region::ConflictEntry::item_of) > 0;
     expect(found.empty() || has_whole || &bitmap == &brief_, "the bits of " + bitmap.key + " conflict");
+    expect(
+        &bitmap != &saved_ || has_whole || value.empty() || (value.size() >= kSavedBytes && value[4096] != 0),
+        "a part of a restored string shows");
     uint64_t ones = 0;
     for (const auto& [bit, expected] : bitmap.bits) {
       const bool is_set = crdt::BitField{.offset = bit}.read(value) == 1;
@@ -171,16 +192,17 @@ class ExtentStory {
            bitmap.key + " has a bit that nobody has set");
   }
 
-  void judge_log(uint32_t at) {
-    Bytes kept = read(at, {.op = Op::get, .key = log_}).value;
-    const std::vector<region::ConflictEntry> found = conflicts(log_, at);
-    expect(!found.empty() || kept.find('\0') == Bytes::npos, "the log has a gap, and no conflict");
+  void judge(const Log& log, uint32_t at) {
+    Bytes kept = read(at, {.op = Op::get, .key = log.key}).value + log.taken;
+    const std::vector<region::ConflictEntry> found = conflicts(log.key, at);
+    expect(kept.find('\0') == Bytes::npos, log.key + " has a gap");
+    if (!log.is_known) return;
     for (const region::ConflictEntry& conflict : found) kept += conflict.value;
-    for (const auto& [word, written] : words_) {
+    for (const auto& [word, written] : log.words) {
       size_t count = 0;
       for (size_t place = kept.find(word); place != Bytes::npos; place = kept.find(word, place + 1)) ++count;
-      expect(found.empty() ? count == written : count >= written,
-             "the log and its conflicts have " + std::to_string(count) + " of " + std::to_string(written) +
+      expect(found.empty() && log.taken.empty() ? count == written : count >= written,
+             log.key + " and its conflicts have " + std::to_string(count) + " of " + std::to_string(written) +
                  " words " + word);
       ++verdict_.judged;
     }
@@ -192,8 +214,7 @@ class ExtentStory {
   const bool is_small_ = dice_.chance(1, 3);
   // The checkers of plain operations leave keys with this first letter alone.
   Bitmap bits_{"g:bits"}, saved_{"g:saved"}, brief_{"g:brief"};
-  const Bytes log_ = "g:lines";
-  std::map<Bytes, size_t> words_;
+  Log log_{"g:lines"}, drained_{"g:drained"};
   uint32_t numbers_ = 0;
   size_t awaited_ = 0;
   Verdict verdict_{"extents"};

@@ -1,6 +1,8 @@
 #include <catch2/catch.hpp>
 
 #include "tests/sim/extent_history.h"
+#include "tests/sim/run.h"
+#include "tests/sim/swarm.h"
 
 namespace atolldb::sim {
 namespace {
@@ -14,6 +16,15 @@ void check_extent_histories(uint64_t first, uint64_t last) {
 
 TEST_CASE("extents: stories and random histories, nothing is lost or mixed silently") {
   check_extent_histories(1, 100);
+}
+
+TEST_CASE("extents: the default swarm, many seeds mix them with TTLs, restores and several regions") {
+  int mixed = 0;
+  for (uint64_t seed = 1; seed <= 50; ++seed)
+    if (const Plan plan = draw_swarm(seed);
+        plan.has_extents && plan.lasting_regions > 1 && has_right_clocks(plan))
+      ++mixed;
+  CHECK(mixed >= 5);
 }
 
 TEST_CASE("extents: more random histories, nothing is lost or mixed silently", "[.extent-seeds]") {

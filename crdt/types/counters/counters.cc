@@ -36,7 +36,7 @@ Result<Mutation> add_to_extents(const KeyState& key, const ExtentString& string,
   if (find_part(delta, total_row(dot.actor)) == nullptr)
     delta.parts.push_back({.name = total_row(dot.actor)});
   find_part(delta, total_row(dot.actor))->live.push_back(std::move(next->total));
-  remove_layers_of_heads(key, key.string(), delta);
+  retire_layers(key, key.string(), delta);
   return Mutation{std::move(delta), 0, std::move(next->value)};
 }
 

@@ -46,7 +46,8 @@ class ExtentType final : public PlacedItems {
   }
   void inspect(Row&& row, size_t, Inspection& out) const override {
     for (const Live& l : row.live) out.extent_hash += hash_of(row.subject, l.value).low;
-    if (slot_of_item({.name = std::move(row.subject)}) >= kFirstExtentSlot) ++out.extent_count;
+    const uint64_t slot = slot_of_item({.name = std::move(row.subject)});
+    if (slot >= kFirstExtentSlot && slot <= kLastSlot) ++out.extent_count;
   }
   void describe_shown(const KeyState&, Conflict&) const override {}
 

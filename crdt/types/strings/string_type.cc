@@ -157,7 +157,7 @@ class StringType final : public ValueType {
   std::vector<Part> journal_unseen(const KeyState& key, const WriteBack& request) const override {
     std::vector<Part> out;
     const Register shown = register_of(key);
-    // The dot of a head does not tell which of the string's changes the caller has seen.
+    // The winner's dot does not tell whether the caller has seen the other heads of its family.
     if (const std::optional<ExtentString> string = ExtentString::shown_by(key)) {
       if (string->length() <= kValueBytesMax) return journal_unseen(with_expanded_heads(key), request);
       Delta records = key.begin_delta(request.dot);

@@ -45,40 +45,10 @@ std::optional<BytesView> view_unexpired(const Replica& replica, BytesView row, u
 }
 
 Status check_readable(const ExtentString& string) {
-  if (string.length() <= kValueBytesMax) return ok();
+  if (string.length() <= kValueBytesMax) return string.check_arrived();
   return {Errc::too_large, "the string has " + std::to_string(string.length()) +
                                " bytes, and one reply has at most " + std::to_string(kValueBytesMax) +
                                ": read it in parts with GETRANGE"};
-}
-
-// Writes in place keep the dot of a head. A client's context therefore names such a string by this made-up
-// dot, which is a hash of all its dots.
-Dot version_of(const KeyState& key, const Live& head) {
-  uint64_t hash = 0;
-  ExtentString(key, head).walk(kReachSlot, kLastSlot, [&hash](const ExtentSlot& slot) {
-    for (const ExtentSlot::Version& version : slot.versions)
-      for (const auto& [row, dot] : version.values) hash += hash_of(subject_of(row), to_string(dot)).low;
-    return true;
-  });
-  return {{head.dot.actor.node, head.dot.actor.start, static_cast<uint32_t>(hash >> 32)},
-          (hash & UINT32_MAX) + 1};
-}
-
-// Returns a context that names all heads of each unchanged string, and no other heads.
-NamedContext with_unchanged_heads(const KeyState& key, NamedContext named) {
-  for (const Live* head : leading_heads(key.string())) {
-    const bool is_unchanged =
-        std::ranges::count(named.dots, version_of(key, *head), &NamedContext::Named::dot) > 0 ||
-        canary("context_ignores_extents");
-    for (const Live& l : key.string().live) {
-      if (!are_of_one_family(l, *head)) continue;
-      if (is_unchanged)
-        named.dots.push_back({l.dot, std::nullopt});
-      else
-        std::erase_if(named.dots, [&l](const NamedContext::Named& one) { return one.dot == l.dot; });
-    }
-  }
-  return named;
 }
 
 // The fast path of a read, for a key that is absent, one unexpired string without timers, or an integer
@@ -210,9 +180,11 @@ Result<Siblings> siblings(Replica& replica, KeyView name) {
   if (key.is_other_than(Type::string)) return wrong_type();
   if (const std::optional<ExtentString> string = ExtentString::shown_by(key))
     if (Status fits = check_readable(*string); !fits) return fits.error();
-  std::vector<Dot> versions;
-  for (const Live* head : leading_heads(key.string())) versions.push_back(version_of(key, *head));
-  if (!versions.empty()) key.string() = std::move(with_expanded_heads(key).string());
+  std::vector<Dot> heads;
+  for (const Live& l : key.string().live)
+    if (l.is_head()) heads.push_back(l.dot);
+  if (!heads.empty()) key.string() = std::move(with_expanded_heads(key).string());
+  std::erase_if(heads, [&key](const Dot& head) { return key.string().find(head) != nullptr; });
   std::vector<Type> hidden_types = key.hidden_types();
   std::optional<Bytes> added = added_to(register_of(key));
   // The first value is what a plain read returns, so a client that writes it back loses no addition.
@@ -225,7 +197,7 @@ Result<Siblings> siblings(Replica& replica, KeyView name) {
   Siblings out = siblings_of(std::move(live), std::move(added));
   if (united) out.values.front() = register_of(*united).winner->value;
   out.hidden_types = std::move(hidden_types);
-  for (const Dot& version : versions) out.context.dots.push_back({version, std::nullopt});
+  for (const Dot& head : heads) out.context.dots.push_back({head, std::nullopt});
   return out;
 }
 
@@ -248,10 +220,11 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, BytesView valu
   if (Status whole = check_folded_totals(totals_of(key), named, key.clock()); !whole) return whole.error();
   Delta delta = key.begin_delta(dot);
   delta.contexts.push_back(key.clock());
-  const NamedContext replaced = with_unchanged_heads(key, named);
   Part string = key.seen_part(string_row(), key.string());
+  string.live.clear();
   string.live.push_back(sibling(dot, hlc, value));
-  if (Status few = leave_standing(key.string().live, replaced, string); !few) return few.error();
+  if (Status few = leave_standing(key.string().live, named, string); !few) return few.error();
+  for (const Live& head : key.rootless_heads()) let_stand(string, head.dot);
   if (canary("context_of_the_future"))
     for (const auto& one : named.dots) string.extra.insert(one.dot);
   delta.parts.push_back(std::move(string));
@@ -264,10 +237,10 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, BytesView valu
   }
   const auto journal = [&](const Row& row) {
     for (const Live& l : row.live)
-      if (goes_to_journal(l, replaced)) delta.parts.push_back(journal_part(dot, record_of(l, key)));
+      if (goes_to_journal(l, named)) delta.parts.push_back(journal_part(dot, record_of(l, key)));
   };
   has_heads(key) ? journal(with_expanded_heads(key).string()) : journal(key.string());
-  remove_layers_of_heads(key, key.string(), delta);
+  retire_layers(key, key.string(), delta);
   for (const HeldRow& total : key.totals()) journal(total.row);
   sort_parts(delta.parts);
   replica.remember(std::move(key));

@@ -10,6 +10,7 @@
 #include "crdt/base/size_limits.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/replica/extent_layers.h"
 #include "crdt/replica/journal.h"
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
@@ -21,6 +22,7 @@
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/late_increments.h"
+#include "region/core/replica/origin.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/value_share.h"
 
@@ -452,6 +454,20 @@ Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, Byte
   return ok();
 }
 
+// Without an update, this function schedules the key's next look. While a region is away, all deletes of the
+// key share one entry of the expiry index, just behind that region's watermark.
+std::optional<crdt::Delta> WritePath::collect_layers(KeyView key, const Dot& dot, uint64_t covered_ms) {
+  Partition& partition = term_.partition;
+  crdt::Collected collected = crdt::collect_layers(
+      partition.data(), key, dot, {stable_.advance(term_), has_full_replica(term_.node, partition.id)});
+  if (collected.delta || collected.next_ms == crdt::kNever) return std::move(collected.delta);
+  if (covered_ms == crdt::kMarkDueAtOnce)
+    for (const crdt::Unheard& period : unheard_periods(term_.node, partition))
+      collected.next_ms = std::min(collected.next_ms, std::max(period.from_ms, covered_ms) + 1);
+  partition.rows().note_deadline(crdt::KeyRows(partition.data(), key).prefix(), collected.next_ms);
+  return std::nullopt;
+}
+
 uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
   constexpr uint64_t kSoonMs = 1'000, kLaterMs = 60'000;
   crdt::Replica& data = term_.partition.data();
@@ -460,6 +476,7 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
       !term_.may_enter() || data.is_half_merged(key))
     return stamp.wall_ms() + kSoonMs;
   const Dot dot = term_.next_dot();
+  data.set_origin(origin_of(term_.node));
   data.set_time(covered_ms);
   idle_timers_.begin(data.place_of(key).hash, stamp.wall_ms(), covered_ms);
   const bool has_third_region = term_.node.topology.regions.size() > 2;
@@ -468,13 +485,15 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
   data.set_time(stamp.wall_ms());
   if (!found.delta)
     found.delta = crdt::remove_surplus_lives(data, key, dot, unheard_periods(term_.node, term_.partition));
+  const bool collects = !found.delta && found.has_marked_layers;
+  if (collects) found.delta = collect_layers(key, dot, covered_ms);
   if (!found.delta) return found.next_ms;
   const auto bytes = encode(*found.delta);
   if (!bytes) return stamp.wall_ms() + kLaterMs;
   if (committer_.commit({key, dot, {stamp, {}, *bytes}, &*found.delta, false}) != Merged::merged)
     return stamp.wall_ms() + kSoonMs;
-  ++term_.work.counted.expired;
-  return found.has_more ? covered_ms : found.next_ms;
+  if (!collects) ++term_.work.counted.expired;
+  return found.has_more || found.has_marked_layers ? covered_ms : found.next_ms;
 }
 
 }  // namespace atolldb::region

@@ -8,6 +8,7 @@
 #include "crdt/replica/idle_timers.h"
 #include "region/core/commit/committer.h"
 #include "region/core/commit/read_path.h"
+#include "region/core/commit/stable_updates.h"
 
 namespace atolldb::region {
 
@@ -69,6 +70,7 @@ class WritePath {
   bool try_plain_set(Write& write);
   bool try_plain_add(Write& write);
   size_t removal_limit(const Write& write) const;
+  std::optional<crdt::Delta> collect_layers(KeyView key, const Dot& dot, uint64_t covered_ms);
   bool write_delta(Write& write);
   Merged commit(Write& write, const Update& update, Response&& response);
 
@@ -78,6 +80,7 @@ class WritePath {
   WeakWrites& weak_;
   ReadPath& reads_;
   const HoldRemoval hold_removal_;
+  StableUpdates stable_;
   crdt::IdleTimers idle_timers_;
 };
 

@@ -286,8 +286,10 @@ Response read_string_bytes(crdt::Replica& data, const Request& request) {
   if (crdt::strings::view_plain(data, request.key, std::cref(read))) return response;
   if (Status checked = crdt::check_key(request.key); !checked) return rejected(checked.error());
   crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
-  if (const auto extents = crdt::ExtentString::shown_by(key))
-    return read_bits({{}, true, &*extents}, request);
+  if (const auto extents = crdt::ExtentString::shown_by(key)) {
+    const Status arrived = extents->check_arrived();
+    return arrived ? read_bits({{}, true, &*extents}, request) : rejected(arrived.error());
+  }
   auto string = buffer_of(key, request);
   return string ? string->perform(request) : rejected(string.error());
 }

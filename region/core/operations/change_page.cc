@@ -180,11 +180,13 @@ class ChangeWalk {
     if (form <= crdt::Type::string || changed.whole_from_ms <= cursor_.time_ms ||
         std::ranges::any_of(rows, is_of_other_type) || cursor_.interrupted.contains(dot))
       return true;
-    // A concurrent APPEND may have shortened the string.
-    if (const auto string = crdt::ExtentString::shown_by(key);
-        string && std::ranges::count(rows, crdt::extent_row(0, crdt::kReachSlot)) > 0 &&
-        (cursor_.reordered.contains(dot) || string->has_surplus()))
-      return true;
+    // Another replica may have shown a string as deleted. A concurrent APPEND may have shortened the string,
+    // and an older reader has had it as one value until it grew too long.
+    if (const auto string = crdt::ExtentString::shown_by(key)) {
+      const bool has_length = std::ranges::count(rows, crdt::extent_row(0, crdt::kReachSlot)) > 0;
+      if (cursor_.reordered.contains(dot) || (has_length && (!sends_extents_ || string->has_surplus())))
+        return true;
+    }
     // The entry's time says nothing about states of the key that only another replica has passed through.
     const auto has_version = [](const crdt::RowName& row) { return crdt::ListVersion::of(row).has_value(); };
     if (cursor_.reordered.contains(dot) && std::ranges::any_of(rows, has_version)) return true;

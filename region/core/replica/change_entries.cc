@@ -36,13 +36,24 @@ uint64_t reaches_other_items_from(const crdt::Part& part, const std::vector<crdt
   return from_ms;
 }
 
-// Returns whether the part changes only extents or the TTL of a string.
+// Returns whether the part changes only extents, the head or the TTL of a string.
 bool changes_string_in_place(const crdt::Part& part) {
   if (part.name.tag != crdt::RowTag::string)
-    return part.name.tag == crdt::RowTag::extent || part.name.tag == crdt::RowTag::journal;
-  return part.context == crdt::Part::kNoContext && !part.timers.empty() &&
-         std::ranges::none_of(part.timers, &crdt::Timer::of_items) &&
+    return part.name.tag == crdt::RowTag::extent || part.name.tag == crdt::RowTag::journal ||
+           (part.name.tag == crdt::RowTag::total && part.live.empty());
+  if (part.context != crdt::Part::kNoContext) return false;
+  if (std::ranges::any_of(part.live, &crdt::Live::is_head)) return true;
+  return !part.timers.empty() && std::ranges::none_of(part.timers, &crdt::Timer::of_items) &&
          std::ranges::none_of(part.live, &crdt::Live::is_added);
+}
+
+// Returns whether the key shows the same layers with the new head, and whether its expired values stay
+// expired.
+bool continues_string(const crdt::KeyState& key, const crdt::Live& head) {
+  const auto is_alike = [&head](const crdt::Live& l) { return crdt::layers_of(l) == crdt::layers_of(head); };
+  const uint64_t since_ms = head.keeps_ttl() ? std::min(head.since_ms, head.renewed_ms) : head.renewed_ms;
+  return std::ranges::all_of(key.string().live, is_alike) &&
+         (!key.expired() || key.lifetimes().passed() <= since_ms);
 }
 
 // A reader has a small string whole, and lacks the surplus that a longer string would show.
@@ -52,8 +63,21 @@ uint64_t string_whole_from_ms(const crdt::KeyState& key, const crdt::SectionView
   uint64_t from_ms = key.deadline();
   for (const crdt::Part& part : section.parts) {
     if (part.name.tag == crdt::RowTag::extent && crdt::slot_in(part.name.id) < crdt::kFirstExtentSlot &&
-        string->has_surplus())
+        (string->is_cut() || string->has_surplus()))
       return 0;
+    if (crdt::describes_layer(part.name) &&
+        std::ranges::count(string->layers(), crdt::slot_in(part.name.id)) > 0)
+      return 0;
+    for (const crdt::Live& head : part.live) {
+      if (!head.is_head()) continue;
+      const auto has_reach = [](const crdt::Part& other) {
+        return other.name.tag == crdt::RowTag::extent && crdt::slot_in(other.name.id) == crdt::kReachSlot;
+      };
+      const bool overtakes_growth =
+          crdt::reach_of(head) > string->length() && std::ranges::none_of(section.parts, has_reach);
+      if (overtakes_growth || !continues_string(key, head)) return 0;
+      from_ms = std::min(from_ms, head.until_ms);
+    }
     // A timer that has begun after an expiry cannot bring the expired values back.
     for (const crdt::Timer& timer : part.timers) {
       if (key.expired() &&

@@ -36,7 +36,8 @@ bool may_leave_values(const crdt::SectionView& section) {
     if (type_of(part.name.tag) == crdt::Type::stream || crdt::PlainItems::is_push(part)) return false;
     const bool with_context =
         part.name.tag == crdt::RowTag::string
-            ? !clears_items(section)
+            ? !clears_items(section) && (part.context != crdt::Part::kNoContext ||
+                                         std::ranges::none_of(part.live, &crdt::Live::is_head))
             : crdt::is_item_with_value(part.name.tag) && part.context == crdt::Part::kNoContext;
     return with_context && std::ranges::any_of(part.live, is_value);
   });

@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "crdt/base/canary.h"
+#include "crdt/rows/extent_ids.h"
 #include "crdt/rows/field_ttls.h"
 #include "crdt/types/plain_items.h"
 #include "crdt/types/strings/strings.h"
@@ -27,7 +28,7 @@ constexpr size_t kBytesOfBufferRow = 256;
 // Returns whether the update sets or deletes the whole key. EXPIRE deletes the key if the time has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
   const auto adds_extent = [](const crdt::Part& part) {
-    return part.name.tag == crdt::RowTag::extent && !part.live.empty();
+    return part.name.tag == crdt::RowTag::extent && !part.live.empty() && !crdt::describes_layer(part.name);
   };
   if (has_trait(request.op, op_table::kAddsItems) || delta.any_part(adds_extent)) return false;
   // A DEL that spares expired values removes the other values one by one.

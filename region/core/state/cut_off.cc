@@ -26,6 +26,14 @@ bool reports_full_disk(const NodeState& node) {
   return node.full && node.store.disk_full() && node.compatibility.allows(Feature::fast_guard);
 }
 
+bool has_full_replica(const NodeState& node, PartitionId partition) {
+  const auto is_full = [&node](NodeNumber replica) {
+    return replica != node.self && node.peers.up(replica) && node.peers.find(replica)->disk_full;
+  };
+  return reports_full_disk(node) ||
+         (node.peers.has_heard_of_full_disk() && std::ranges::any_of(node.replicas(partition), is_full));
+}
+
 bool needs_full_disk(const NodeState& node, const Members& members) {
   if (!node.full && !node.peers.has_heard_of_full_disk()) return false;
   return std::ranges::any_of(members.rings(), [&](const RingMembers& ring) {

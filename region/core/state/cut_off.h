@@ -27,5 +27,7 @@ bool reports_full_disk(const NodeState& node);
 // Whether W replicas are up, but only with replicas that report a full disk. The coordinator then begins no
 // pending write except removals, and the full replicas take the earlier pending writes into their reserve.
 bool needs_full_disk(const NodeState& node, const Members& members);
+// Returns whether this node, or a running replica of the partition in this region, has a full disk.
+bool has_full_replica(const NodeState& node, PartitionId partition);
 
 }  // namespace atolldb::region

@@ -63,14 +63,14 @@ KeyChange::KeyChange(const crdt::KeyState& before, const crdt::Delta& delta,
   for (const crdt::Part& part : parts) {
     clears_ = clears_ || part.name.tag == crdt::RowTag::header;
     has_timer_ = has_timer_ || crdt::find(part.timers, dot) != nullptr;
-    if (type_of(part.name.tag) == crdt::Type::none) continue;
+    if (key_type_of(part.name.tag) == crdt::Type::none) continue;
     bool adds = false;
     for (const crdt::Live& live : part.live) {
       if (!live.is_added() || live.dot != dot) continue;
       adds = true;
       note_write(before, part.name, live);
     }
-    if (adds || !crdt::is_item(part.name.tag) || part.name.tag == crdt::RowTag::extent) continue;
+    if (adds || !crdt::is_item(part.name.tag)) continue;
     removes_items = true;
     if (part.name.tag == crdt::RowTag::stream_state)
       note_stream_state(before, part.name, nullptr);
@@ -90,7 +90,7 @@ std::optional<crdt::Live> KeyChange::read_item(const crdt::KeyState& before, con
 }
 
 void KeyChange::note_write(const crdt::KeyState& before, const crdt::RowName& name, const crdt::Live& added) {
-  written_type_ = name.tag == crdt::RowTag::extent ? crdt::Type::string : type_of(name.tag);
+  written_type_ = type_of(name.tag);
   // As in Redis, adding a member again changes nothing, although Atoll replicates it.
   const auto add_unless_equal = [&](Event event) {
     if (written_.has(event)) return;

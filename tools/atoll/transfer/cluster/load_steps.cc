@@ -231,8 +231,9 @@ Result<uint64_t> load(const Source& source, const Survey& survey, Loader& loader
   KeyCounter counter;
   uint64_t skipped = 0;
   bool is_wanted = false;
-  const Status walked = source([&](Line&& line) {
+  Status walked = source([&](Line&& line) {
     if (counter.add(line)) {
+      if (Status ended = loader.end_key(); !ended) return ended;
       is_wanted = wanted(line.piece.key);
       skipped += is_wanted ? 0 : 1;
       meter.count_key();
@@ -242,6 +243,7 @@ Result<uint64_t> load(const Source& source, const Survey& survey, Loader& loader
     std::vector<crdt::PieceItem> context_items = survey.context_items_for(line.piece);
     return loader.put(std::move(line.piece), std::move(context_items));
   });
+  if (walked) walked = loader.end_key();
   if (const Status finished = walked ? loader.finish() : walked; !finished) return finished.error();
   return skipped;
 }

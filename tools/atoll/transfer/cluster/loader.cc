@@ -1,6 +1,7 @@
 #include "tools/atoll/transfer/cluster/loader.h"
 
 #include <algorithm>
+#include <random>
 #include <utility>
 
 #include "crdt/causality/hlc.h"
@@ -80,6 +81,25 @@ PutBackMode Loader::adding_mode(const Job& job) const {
 }
 
 Status Loader::put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items) {
+  if (piece.kind != crdt::Piece::Kind::extents) return put_now(std::move(piece), std::move(context_items));
+  if (held_.items.empty())
+    portion_ = {context_items.empty()
+                    ? std::to_string(wall_now_ms()) + ":" + std::to_string(std::random_device()())
+                    : std::move(context_items.front().name)};
+  Status sent = put_held(false);
+  held_ = std::move(piece);
+  return sent;
+}
+
+Status Loader::put_held(bool is_last) {
+  if (held_.items.empty()) return ok();
+  portion_.is_last = is_last;
+  std::vector context_items{portion_.item()};
+  portion_.items_before += held_.items.size();
+  return put_now(std::exchange(held_, {}), std::move(context_items));
+}
+
+Status Loader::put_now(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items) {
   const auto job = std::make_shared<Job>();
   const bool continues = last_ && last_->put.piece.key == piece.key;
   job->numbered = number_items(piece, continues ? last_->numbered : 0);
@@ -108,7 +128,7 @@ Status Loader::put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_ite
       --tally_[Fate::kept];
       ++tally_[job->counted.emplace(Fate::equal)];
     }
-    job->put.mode = adding_mode(*job);
+    if (job->put.piece.kind != crdt::Piece::Kind::extents) job->put.mode = adding_mode(*job);
   }
   return start(job);
 }
@@ -236,7 +256,9 @@ Status Loader::refuse(Job& job, const std::string& reason) {
 Status Loader::end(Job& job, Fate fate) {
   if (job.counted) {
     --tally_[*job.counted];
-    fate = std::max(fate, *job.counted);
+    // The earlier pieces of a string have only been staged.
+    if (!job.is_other_list || job.put.piece.kind != crdt::Piece::Kind::extents)
+      fate = std::max(fate, *job.counted);
   }
   ++tally_[fate];
   job.counted = fate;

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "crdt/deltas/piece.h"
+#include "crdt/deltas/extent_items.h"
 #include "tools/atoll/connect/calls.h"
 #include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/transfer/cluster/meter.h"
@@ -53,8 +53,10 @@ class Loader {
 
   // The pieces of one key must be consecutive. If the items of a list have no names, the loader numbers them,
   // and never adds them to a list with other items. After an error, the loader must not be used again.
-  // `context_items` is crdt::PutBack::context_items.
+  // `context_items` is crdt::PutBack::context_items, or has a hash of a string in extents as its name.
   Status put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items = {});
+  // Call this after the last piece of each key. Only then does a string in extents become visible.
+  Status end_key() { return put_held(true); }
   Status remove(KeyView key);
   // Waits for all requests in flight. This may be called after an error, too, and then waits for the others.
   Status finish();
@@ -81,6 +83,8 @@ class Loader {
   using JobPointer = std::shared_ptr<Job>;
 
   crdt::PutBackMode adding_mode(const Job& job) const;
+  Status put_held(bool is_last);
+  Status put_now(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items);
   Status start(const JobPointer& job);
   void send(const JobPointer& job);
   Status take_result(const JobPointer& job, const region::Response& response);
@@ -97,6 +101,8 @@ class Loader {
   Meter& meter_;
   Calls calls_;
   JobPointer last_;
+  crdt::Piece held_;  // This piece of a string waits until the loader knows whether it is the last.
+  crdt::SavedPortion portion_;
   size_t jobs_ = 0, rows_ = 0, bytes_ = 0;  // in flight
   Tally tally_;
 };

@@ -112,7 +112,9 @@ class AtollTarget final : public Target {
       if (Status flushed = flush(); !flushed) return flushed;
     sent_.insert(hash);
     if (!key.exists()) return named(loader().remove(key.key()));
-    return key.drain([this](crdt::Piece&& piece) { return named(loader().put(std::move(piece))); });
+    const Status sent =
+        key.drain([this](crdt::Piece&& piece) { return named(loader().put(std::move(piece))); });
+    return sent ? named(loader().end_key()) : sent;
   }
 
   Status flush() override {
