@@ -285,26 +285,26 @@ void large_map_is_deleted(uint64_t seed) {
 using FailoverRun = void (*)(uint64_t);
 // The coordinator fails between the updates of a trim, whose first index counts from the shrinking end.
 void large_trim_is_interrupted(uint64_t seed) {
-  constexpr int64_t kItems = 4'000, kKept = 100;
+  constexpr int64_t kPushed = 4'000, kKept = 100;
   WorldOptions options = three_replicas(seed);
   options.clears.merged_at_once_max = 4;
   Stage at(options);
   region::Request push = request_on(region::Op::rpush, "list");
-  push.args.assign(kItems, "item");
+  push.args.assign(kPushed, "item");
   const uint32_t leader = at.world.machine(at.call(0, std::move(push)).node), other = (leader + 1) % 3;
-  expect(at.wait([&] { return at.world.rows_stored(other) >= kItems; }), "the list is not replicated");
+  expect(at.wait([&] { return at.world.rows_stored(other) >= kPushed; }), "the list is not replicated");
   const auto outcome = std::make_shared<std::optional<region::Outcome>>();
   at.world.request(
       other,
       {.op = region::Op::ltrim,
        .key = "list",
-       .args = {std::to_string(kItems - kKept), "-1"},
+       .args = {std::to_string(kPushed - kKept), "-1"},
        .by_user = true},
       [outcome](const region::Response* response) {
         if (response != nullptr) *outcome = response->outcome;
       },
       "Rpipeln");
-  at.world.run_until([&] { return at.world.rows_stored(other) < kItems - kKept; }, Duration::seconds(5),
+  at.world.run_until([&] { return at.world.rows_stored(other) < kPushed - kKept; }, Duration::seconds(5),
                      Duration::millis(1));
   at.world.kill(leader, false);
   at.wait([&] { return outcome->has_value(); });
