@@ -35,7 +35,8 @@ class SlowLinks(ClusterTest):
             with Client(cluster.port("eu-1")) as writer:
                 self.assertEqual(insist(writer, "SET", "key", value), "OK")
                 self.assertEqual(writer.call("WAIT", 2, 0), 2)
-            holder = json.loads(cluster.atoll("inspect", "key", "--json"))["replicas"][0]["coordinator"]
+            report = cluster.atoll("inspect", "{key}small", "--json", check=False)
+            holder = next(one["coordinator"] for one in json.loads(report)["replicas"] if one.get("coordinator"))
             other = next(node for node in cluster.names() if node != holder)
             pid = cluster.processes()[holder]["pid"]
             self.slow_down(cluster.port(other) + RING_PORT_OFFSET, "20mbit")
