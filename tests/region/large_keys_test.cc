@@ -81,9 +81,12 @@ TEST_CASE("large keys: the sources of a combination have several pages, each mem
 TEST_CASE("large keys: a source changes before each request of a combination, no write counts in part",
           "[region]") {
   LargeWorld world;
-  const Bytes range = GENERATE("1, 1500", "1, 4500");
-  for (const Bytes key : {"a", "b"}) world.fill(key, range, "ZADD", "0, i");
-  world.fill("set", range, "SADD", "i");
+  const size_t members = GENERATE(1500U, 4500U);
+  for (size_t first = 1; first < members; first += 1500) {
+    const Bytes range = std::to_string(first) + ", " + std::to_string(first + 1499);
+    for (const Bytes key : {"a", "b"}) world.fill(key, range, "ZADD", "0, i");
+    world.fill("set", range, "SADD", "i");
+  }
   int version = 0;
   world.client.on_request = [&](const region::Request& read) {
     if (read.key != "a" && read.key != "b") return;
@@ -99,7 +102,7 @@ TEST_CASE("large keys: a source changes before each request of a combination, no
     std::set<Bytes> scores;
     for (size_t i = 4; i < lines.size(); i += 4) scores.insert(lines[i]);
     CHECK(scores.size() == 2);
-    CHECK(std::to_string(lines.size() / 4) == range.substr(3));
+    CHECK(lines.size() / 4 == members);
   }
 }
 
@@ -125,7 +128,7 @@ TEST_CASE("large keys: a delete is too large for a transaction, it keeps its pla
   world.run(GENERATE("SELECT 0", "SELECT 1"));
   world.fill("k", "1, 1500", "HINCRBY", "i, i");
   const LoweredLimit lowered(SizeLimit::draft_rows, 100);
-  for (const Words& words : Commands{{"HSET", "k", "early", "1"}, {"INCR", "n"}, {"UNLINK", "k"}})
+  for (const Words& words : Commands{{"HSET", "k", "early", "1"}, {"SADD", "n", "m"}, {"UNLINK", "k"}})
     world.client.send(words);
   CHECK(world.run("HSET k late 1") == ":1\r\n:1\r\n:1\r\n:1\r\n");
   CHECK(world.run("HKEYS k") == resp::encode({"late"}));

@@ -288,6 +288,7 @@ void large_trim_is_interrupted(uint64_t seed) {
   constexpr int64_t kPushed = 4'000, kKept = 100;
   WorldOptions options = three_replicas(seed);
   options.clears.merged_at_once_max = 4;
+  options.clears.merged_a_step = 256;
   Stage at(options);
   region::Request push = request_on(region::Op::rpush, "list");
   push.args.assign(kPushed, "item");
@@ -304,7 +305,7 @@ void large_trim_is_interrupted(uint64_t seed) {
         if (response != nullptr) *outcome = response->outcome;
       },
       "Rpipeln");
-  at.world.run_until([&] { return at.world.rows_stored(other) < kPushed - kKept; }, Duration::seconds(5),
+  at.world.run_until([&] { return at.world.rows_stored(leader) < kPushed - kKept; }, Duration::seconds(5),
                      Duration::millis(1));
   at.world.kill(leader, false);
   at.wait([&] { return outcome->has_value(); });
