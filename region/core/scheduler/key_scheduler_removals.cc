@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/commit/retries.h"
+#include "region/core/operations/reads.h"
 #include "region/core/scheduler/key_batch.h"
 #include "region/core/scheduler/key_scheduler.h"
 
