@@ -70,7 +70,7 @@ class LargeCopies(ClusterTest):
         with ThreadPoolExecutor(2) as pool, Client(self.cluster.port("eu-1")) as other:
             running, ping, asked = pool.submit(run), pool.submit(other.call, "PING"), begun
             while not running.done():
-                time.sleep(0.005)
+                time.sleep(0.02)
                 peaks = [max(peak, memory_of(pid)) for peak, pid in zip(peaks, self.pids)]
                 if ping.done():
                     now = loop_seconds_of(self.pids[0])
