@@ -89,8 +89,12 @@ std::optional<crdt::Hlc> WanPort::first_stamp(PartitionId id, const crdt::DotSet
 std::optional<crdt::Hlc> WanPort::read_stamp(PartitionId partition,
                                              const storage::Outbox::Entry& entry) const {
   const region::Partition& held = *node_.peek(partition);
-  const auto logged = held.backlog.read_stamp(entry);
+  if (entry.at == withheld()) return std::nullopt;
+  const auto known = huge_stamps_.find(partition);
+  const bool is_known = known != huge_stamps_.end() && known->second.first == entry.at;
+  const auto logged = is_known ? known->second.second : held.backlog.read_stamp(entry);
   if (!logged) return std::nullopt;
+  if (entry.bytes >= node_.state().clears.huge_bytes_min) huge_stamps_[partition] = {entry.at, *logged};
   return crdt::Hlc::from_wall(held.data().lead().to_real(logged->wall_ms()));
 }
 

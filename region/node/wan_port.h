@@ -102,6 +102,8 @@ class WanPort final : public wan::Port {
  private:
   region::Node& node_;
   const uint64_t backlog_sync_bytes_;
+  // The streams ask for the oldest stamp every second, and reading a stamp copies the whole update.
+  mutable std::map<PartitionId, std::pair<storage::LogPosition, crdt::Hlc>> huge_stamps_;
   bool relayed_ = false;
   std::map<NodeNumber, Bytes> copies_;
 };

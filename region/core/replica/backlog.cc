@@ -105,6 +105,7 @@ std::optional<uint64_t> Backlog::oldest_ms(const crdt::DotSet& among) const {
   for (uint64_t sequence = begin(); sequence < last; ++sequence) {
     const Entry entry = at(sequence);
     if (!among.contains(entry.dot)) continue;
+    if (noted && entry.bytes >= node_.clears.huge_bytes_min) break;  // Reading would copy the update.
     const auto stamp = read_stamp(entry);
     if (!stamp) break;
     const uint64_t logged_ms = stamp->wall_ms();
