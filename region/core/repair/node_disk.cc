@@ -403,6 +403,9 @@ bool NodeDisk::checkpoint(std::vector<storage::Batch::Change>&& meta) {
   const auto indexed = index_outboxes(meta);
   if (!journal_.store.begin_checkpoint(std::move(meta), std::move(states))) return false;
   checkpoint_runs_ = true;
+  // A slow commit must not use up the time for which the other regions await this checkpoint.
+  if (const HugeUpdate::Logged* huge = work_.huge_update.find(node_.now.monotonic))
+    work_.huge_update.note_logged(node_.now.monotonic, *huge);
   work_.huge_update.note_checkpoint_begun();
   if (indexed) outbox_index_.written(*indexed);
   for (auto& [id, partition] : partitions_.all()) partition->note_checkpoint(indexed);
