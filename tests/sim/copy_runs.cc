@@ -140,7 +140,7 @@ void copies_overlap(uint64_t seed) {
 void huge_copy_meets_faults(uint64_t seed) {
   WorldOptions options = copy_options(seed, 2, 3);
   options.clears.huge_bytes_min = 1'000;
-  options.clears.huge_rows_min = kCopiedFields + 100;
+  options.clears.huge_rows_min = kCopiedFields;
   options.clears.merged_a_step = 4;
   CopyStage at(options);
   const uint32_t coordinator = at.set(0, "other", "value");
