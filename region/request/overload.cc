@@ -20,7 +20,7 @@ bool may_be_deferred(const Request& request) {
 
 void OverloadWatch::note_served(Instant now, Duration waited, size_t clients, size_t served) {
   // A pause counts only in part, so that a stall or a failover does not pass for overload.
-  constexpr Duration kLateAfter = Duration::millis(500), kPauseMax = Duration::millis(250);
+  constexpr Duration kLateAfter = Duration::millis(500), kPauseMax = Duration::millis(500);
   const Duration pause = now - std::exchange(last_served_, now);
   if (pause > kPeriod || (!is_overloaded_ && (waited < kLateAfter || clients < kClientsMin))) {
     *this = OverloadWatch();

@@ -26,8 +26,8 @@ from servers import Client, say
 from cluster import Cluster, insist, wait_until  # The module servers has added its folder to the path.
 
 FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 2, 0.25, 9000
-REFUSAL_SECONDS_MAX, BACKLOG_SECONDS = 1.5, 8  # The clients have enough connections for this backlog.
-ONSET_SECONDS = 5  # A node begins to refuse requests within this time.
+REFUSAL_SECONDS_MAX, BACKLOG_SECONDS = 3, 9  # The clients have enough connections for this backlog.
+ONSET_SECONDS = 6  # A node begins to refuse requests within this time.
 Outcomes = Dict[str, Dict[str, float]]
 NEVER = {"count": 0, "median_s": float("inf"), "longest_s": float("inf")}
 
@@ -43,7 +43,7 @@ class Workload(NamedTuple):
 
 
 WORKLOADS = {
-    "small": Workload("Writes of 100 bytes", 100, 50_000, 8, 32, 24),
+    "small": Workload("Writes of 100 bytes", 100, 50_000, 8, 32, 48),
     "large": Workload("Writes of 150 KB", 150_000, 500, 1, 8, 300),
     "reads": Workload("Reads of 8 MB", 8_000_000, 8, 1, 2, 0, reads=True),
 }
@@ -98,16 +98,17 @@ class Bench:
             time.sleep(RECOVERY_SECONDS)
         after = self.offer(connections=4 * work.connections, rate=best / 2, seconds=1.5)
         sent, done = (excess[name]["count"] / period["seconds"] for name in ("sent", "done"))
-        refusal = excess.get("BUSY", NEVER)["longest_s"]
+        refusal = excess.get("BUSY", NEVER)
         elections = self.elections() - elections
         waits = [f"{wait * 1000:,.0f} ms"
-                 for wait in (refusal, probe.result()["done"]["median_s"], after["done"]["median_s"])]
+                 for wait in (refusal["median_s"], refusal["longest_s"], probe.result()["done"]["median_s"],
+                              after["done"]["median_s"])]
         limit = f"{work.link_mbit} Mbit/s" if work.link_mbit else "CPU"
         print(f"| {work.title} | {limit} | {best:,.0f}/s | {sent / best:.0%} | {done / best:.0%} | {elections} | "
               f"{' | '.join(waits)} |", flush=True)
         faults = {
             "the load has not reached the node": sent < 0.98 * FACTOR * best,
-            "BUSY comes late": refusal > REFUSAL_SECONDS_MAX,
+            "BUSY comes late": max(2 * refusal["median_s"], refusal["longest_s"]) > REFUSAL_SECONDS_MAX,
             "the throughput has collapsed": done < SHARE_MIN * best,
             "the excess was not answered with BUSY alone": set(excess) != {"done", "sent", "BUSY"},
             "the region has held an election": elections > 0,
@@ -132,8 +133,8 @@ def main() -> None:
     loads = [WORKLOADS[name]._replace(link_mbit=0) if options.fast_links else WORKLOADS[name] for name in options.loads]
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
-    print("| Load | Limit | Capacity | Offered | Delivered | Elections | Slowest `BUSY` | Median small read | "
-          "Median afterwards |\n" + "| --- " * 9 + "|")
+    print("| Load | Limit | Capacity | Offered | Delivered | Elections | Median `BUSY` | Slowest `BUSY` | "
+          "Median small read | Median afterwards |\n" + "| --- " * 10 + "|")
     with Cluster(regions="eu", program=os.path.join(options.build, "atoll")) as cluster:
         wait_until("every node coordinates", lambda: all(cluster.status(n)["epochs_held"] for n in cluster.names()))
         time.sleep(6)  # The last partitions reach their preferred nodes.

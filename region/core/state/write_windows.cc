@@ -1,7 +1,6 @@
 #include "region/core/state/write_windows.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -14,8 +13,8 @@ constexpr size_t kWriteWindowBytes = 2U << 20;
 constexpr size_t kCountedWriteBytesMax = kWriteWindowBytes / 4;
 constexpr size_t kCountedWriteBytesMin = kWriteWindowBytes / 1024;
 constexpr Duration kDeliveryPeriod = Duration::millis(100);
-// These are the times after which a silent window of small or of large writes is emptied.
-constexpr std::array kWindowSilenceMax{Duration::millis(250), Duration::seconds(1)};
+// A silent window is emptied after this time. On a slow link, answers come in bursts with long gaps.
+constexpr Duration kWindowSilenceMax = Duration::seconds(1);
 }  // namespace
 
 LoadTicket WriteWindows::add(Instant now, uint32_t index, size_t bytes) {
@@ -42,8 +41,7 @@ void WriteWindows::tick(Instant now, Duration distance) {
     Window& window = windows_[index];
     if (ends_period) window.delivered_before = std::exchange(window.delivered, 0);
     if (std::exchange(window.has_moved, false)) window.moved = now;
-    if (now - window.moved >= kWindowSilenceMax[index % 2] + distance * 3 &&
-        !canary("silent_window_stays_full"))
+    if (now - window.moved >= kWindowSilenceMax + distance * 3 && !canary("silent_window_stays_full"))
       window.passed = window.begun;
     judge(index);
   }
