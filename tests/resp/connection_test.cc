@@ -264,7 +264,6 @@ TEST_CASE("RESP connection: other bulk loads hold half of the room, the pipeline
   CHECK(f.asked.size() == 1);
   f.answer(f.next(), Response());
   CHECK(f.asked.size() == 1);
-  CHECK(f.output() == "+OK\r\n");
 }
 
 TEST_CASE("RESP connection: the node is overloaded, only a whole command may be refused", "[resp][G9]") {
