@@ -27,7 +27,7 @@ from cluster import Cluster, insist, wait_until  # The module servers has added 
 
 FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 2, 0.25, 9000
 REFUSAL_SECONDS_MAX, BACKLOG_SECONDS = 3, 9  # The clients have enough connections for this backlog.
-ONSET_SECONDS = 6  # A node begins to refuse requests within this time.
+ONSET_SECONDS = 7  # A node begins to refuse requests within this time.
 Outcomes = Dict[str, Dict[str, float]]
 NEVER = {"count": 0, "median_s": float("inf"), "longest_s": float("inf")}
 
@@ -43,7 +43,7 @@ class Workload(NamedTuple):
 
 
 WORKLOADS = {
-    "small": Workload("Writes of 100 bytes", 100, 50_000, 8, 32, 48),
+    "small": Workload("Writes of 100 bytes", 100, 50_000, 8, 32, 32),
     "large": Workload("Writes of 150 KB", 150_000, 500, 1, 8, 300),
     "reads": Workload("Reads of 8 MB", 8_000_000, 8, 1, 2, 0, reads=True),
 }

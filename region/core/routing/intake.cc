@@ -114,7 +114,9 @@ void Intake::dequeue(Queue& queue, Queue::iterator waiter, bool is_refused) {
   }
   waiter->second.deferred.is_refused = is_refused;
   if (is_refused) work_.counted.note_overload(node_.now.monotonic, 1);
-  due_.insert(queue.extract(waiter));
+  auto taken = queue.extract(waiter);
+  if (!is_refused) taken.key() = Instant{INT64_MIN};  // The request goes ahead of the pending refusals.
+  due_.insert(std::move(taken));
 }
 
 bool Intake::has_due() const {
@@ -151,7 +153,8 @@ void Intake::serve_oldest(Instant now) {
 }
 
 std::optional<DeferredRequest> Intake::take(Instant now) {
-  if (due_.empty()) serve_oldest(now);
+  // While there is room, refusals get only one call in eight, so that they do not displace useful work.
+  if (due_.empty() || work_.prng.below(8) != 0) serve_oldest(now);
   if (due_.empty()) return std::nullopt;
   DeferredRequest next = std::move(due_.begin()->second.deferred);
   due_.erase(due_.begin());
