@@ -26,7 +26,8 @@ from servers import Client, say
 from cluster import Cluster, insist, wait_until  # The module servers has added its folder to the path.
 
 FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 2, 0.25, 9000
-REFUSAL_SECONDS_MAX, BACKLOG_SECONDS = 3, 9  # The clients have enough connections for this backlog.
+REFUSAL_SECONDS_MAX = 3.5  # In a pipeline, a refusal also waits for the replies to the earlier commands.
+BACKLOG_SECONDS = 9  # The clients have enough connections for this backlog.
 ONSET_SECONDS = 7  # A node begins to refuse requests within this time.
 Outcomes = Dict[str, Dict[str, float]]
 NEVER = {"count": 0, "median_s": float("inf"), "longest_s": float("inf")}
@@ -43,8 +44,8 @@ class Workload(NamedTuple):
 
 
 WORKLOADS = {
-    "small": Workload("Writes of 100 bytes", 100, 50_000, 8, 32, 32),
-    "large": Workload("Writes of 150 KB", 150_000, 500, 1, 8, 300),
+    "small": Workload("Writes of 100 bytes", 100, 50_000, 4, 64, 16),
+    "large": Workload("Writes of 150 KB", 150_000, 500, 1, 8, 200),
     "reads": Workload("Reads of 8 MB", 8_000_000, 8, 1, 2, 0, reads=True),
 }
 
