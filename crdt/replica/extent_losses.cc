@@ -4,6 +4,7 @@
 #include <charconv>
 #include <set>
 #include <string>
+#include <tuple>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/printable.h"
@@ -59,6 +60,35 @@ LostRuns run_from(const ExtentString& string, uint64_t place) {
     return place % kSlotsOfRunMax != 0;
   });
   return run;
+}
+
+// The record is too small for the string, so it prefers the latest changes that no delete has seen.
+ExtentLoss loss_of_latest(const KeyState& key, const ExtentString& string) {
+  DotSet deleted;
+  for (const uint64_t layer : string.layers())
+    for (const DotSet& seen : deletes_of_layer(key, layer)) deleted.join(seen);
+  std::vector<std::tuple<bool, bool, Hlc, uint64_t>> slots;
+  string.walk(kReachSlot, kLastSlot, [&](const ExtentSlot& slot) {
+    const ExtentSlot::Version& shown = slot.versions.front();
+    slots.emplace_back(!deleted.contains(shown.dot), !shown.extent.is_original(), shown.hlc, slot.number);
+    return true;
+  });
+  std::ranges::sort(slots, std::greater());
+  ExtentLoss loss;
+  for (const auto& [is_unseen, is_changed, stamp, number] : slots)
+    if (!loss.add(number, string.slot(number).versions.front())) break;
+  return loss;
+}
+
+void cut_last_extent(const ExtentString& string, Delta& delta) {
+  const ExtentSlot last = string.slot(slot_at(string.length()));
+  if (string.length() % kExtentBytes == 0 || last.end() <= string.length()) return;
+  Extent extent = last.versions.front().extent;
+  extent.overwrite(last.bits(string.length()), {extent.line.stamp + 1, extent.line.region});
+  extent.end = string.length();
+  const Live value{.dot = delta.dot(), .hlc = last.versions.front().hlc, .value = extent.encode()};
+  for (const auto& [row, dot] : last.versions.front().values)
+    delta.parts.emplace_back(part_with_value(row, Live(value))).extra.insert(dot);
 }
 
 // After its surplus is gone, a string that ends at a gap must not grow when the gap closes.
@@ -149,8 +179,10 @@ void LostRuns::journal(Delta& delta, uint64_t until_ms) const {
 
 ExtentLoss loss_of_whole(const KeyState& key, const ExtentString& string) {
   ExtentLoss loss;
+  bool fits = true;
   string.walk(kReachSlot, kLastSlot,
-              [&loss](const ExtentSlot& slot) { return loss.add(slot.number, slot.versions.front()); });
+              [&](const ExtentSlot& slot) { return fits = loss.add(slot.number, slot.versions.front()); });
+  if (!fits) loss = loss_of_latest(key, string);
   for (const uint64_t layer : string.layers())
     for (const RowName& name : {string_row(), mark_row(layer), root_row(layer), deletes_row(layer)})
       for (const Row row = key.stored(name); const Live& l : row.live)
@@ -254,10 +286,16 @@ void drop_extent_losses(const KeyState& key, const std::vector<Conflict>& confli
     }
   }
   if (!write.delta) return;
-  const auto is_of_extent = [](const Part& part) { return part.name.tag == RowTag::extent; };
-  if (only_removes(write.update()) && write.update().any_part(is_of_extent))
-    for (const Live* head : leading_heads(key.string()))
-      if (const ExtentString string(key, *head); string.is_cut()) confirm_length(key, string, write.update());
+  // A restore has rewritten the end of the string already.
+  const bool only_drops = only_removes(write.update());
+  for (const Live* head : leading_heads(key.string())) {
+    const ExtentString string(key, *head);
+    const ExtentLoss surplus = only_drops ? surplus_of(string) : ExtentLoss();
+    if (surplus.is_empty() || std::ranges::count(conflicts, name_of(surplus.record()), record_row) == 0)
+      continue;
+    cut_last_extent(string, write.update());
+    if (string.is_cut()) confirm_length(key, string, write.update());
+  }
   unite_parts(write.update());
 }
 

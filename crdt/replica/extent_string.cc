@@ -195,12 +195,11 @@ void ExtentString::walk(uint64_t first, uint64_t last,
   }
 }
 
-// The last extent can have surplus bytes, too. They stay in their row after the losing tail has been removed.
+// The last extent can have surplus bytes, too.
 void ExtentString::walk_surplus(const std::function<bool(const ExtentSlot&)>& visit) const {
   walk(slot_at(length()), kLastSlot, [&](const ExtentSlot& one) {
     const bool is_surplus = offset_of_slot(one.number) >= length() ||
-                            (one.end() > length() && one.bits(length()).words != one.bits().words &&
-                             slot(kTailSlot).versions.size() > 1);
+                            (one.end() > length() && one.bits(length()).words != one.bits().words);
     return !is_surplus || visit(one);
   });
 }
@@ -247,7 +246,10 @@ Row extent_item_row(const KeyState& key, uint64_t slot) {
   const Live& head = *winning_head(key.string());
   const ExtentString string(key, head);
   if (slot != kReachSlot) return row_of_extent_item(string.slot(slot), string.length());
-  return row_of_slot_item(slot, {.hlc = head.hlc, .value = std::to_string(string.length())});
+  Hlc begun;  // The head's timestamp would change this item with every write.
+  for (const uint64_t layer : string.layers())
+    begun = std::max(begun, root_of_layer(key, layer).value_or(Live()).hlc);
+  return row_of_slot_item(slot, {.hlc = begun, .value = std::to_string(string.length())});
 }
 
 void walk_extent_items(const KeyState& key, uint64_t first,

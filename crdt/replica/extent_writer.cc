@@ -1,8 +1,8 @@
 #include "crdt/replica/extent_writer.h"
 
 #include <algorithm>
-#include <set>
 #include <string>
+#include <utility>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/causes.h"
@@ -23,6 +23,34 @@ constexpr uint64_t kLeadOverRivalMs = 1'000;
 // The result is odd. Drafts use their provisional dots again, but not their timestamps.
 uint64_t number_of_write(const Dot& dot, Hlc hlc) {
   return hash_of(to_string(dot), std::to_string(hlc.value)).low | kFirstLayer | 1;
+}
+
+// A bitmap that survives a delete unites with the next bitmap of its key, and so gains a layer. After a
+// string with more layers than regions, all regions therefore derive another family.
+uint64_t family_after_deletes(const KeyState& key, uint64_t family) {
+  const std::vector<LayerMark> marks = marks_of(key);
+  for (const LayerMark& mark : marks)
+    if (std::cmp_greater(std::ranges::count(marks, mark.dots, &LayerMark::dots),
+                         key.replica().origin().regions))
+      family += mark.layer;
+  return family;
+}
+
+// Journals the large and sparse losers without their zeros, and returns the key without them.
+KeyState without_sparse_losers(const KeyState& key, Delta& delta) {
+  constexpr size_t kSparseFromBytes = 64U << 10, kSparseRatio = 4;
+  KeyState rest = key;
+  for (const Live* head : leading_heads(key.string())) {
+    const ExtentString string(key, *head);
+    if (head == winning_head(key.string()) || string.length() < kSparseFromBytes ||
+        string.length() > kValueBytesMax)
+      continue;
+    const ExtentLoss loss = loss_of_whole(key, string);
+    if (loss.is_empty() || kSparseRatio * loss.record().value.size() > string.length()) continue;
+    loss.journal(delta, head->until_ms);
+    std::erase_if(rest.string().live, [head](const Live& l) { return are_of_one_family(l, *head); });
+  }
+  return rest;
 }
 
 Status add_extent_items(std::span<const PieceItem> items, ExtentWriter& string) {
@@ -120,6 +148,7 @@ void ExtentWriter::convert(Bytes value, Hlc stamp) {
         until_ms_, false);
   grow(value.size());
   creates_key_ = !key_.has_value();
+  if (creates_key_ && key_.has_item_rows()) family_ = family_after_deletes(key_, family_);
   converted_ = std::move(value);
   has_changes_ = false;
 }
@@ -287,7 +316,10 @@ Live ExtentWriter::next_head() const {
 // A change in place removes only the values that it has found. If it overtakes the conversion, the older
 // value therefore stays visible.
 void ExtentWriter::replace_values(std::optional<Live> head) {
-  Delta removal = clears_ ? key_.remove_all(dot_) : key_.remove_value(dot_);
+  const bool has_rivals = !first_stamp_ && key_.string().live.size() > 1;
+  Delta removal = clears_      ? key_.remove_all(dot_)
+                  : has_rivals ? without_sparse_losers(key_, delta_).remove_value(dot_)
+                               : key_.remove_value(dot_);
   Part& string = *find_part(removal, string_row());
   if (!first_stamp_ && !canary("early_head_removes_value")) {
     const Row found = key_.stored_string();

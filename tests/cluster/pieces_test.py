@@ -57,7 +57,7 @@ class Pieces(BackupTest):
 
     def changes(self, *words):
         lines = self.tool("changes", "--once", "--cursor", self.path("cursor"), *words).splitlines()
-        return [one for one in map(json.loads, lines) if "key" in one]
+        return [one for one in map(json.loads, lines) if one.get("key", "probe") != "probe"]
 
     def fill(self, client):
         pipeline(client, [["SET", "b", TEXT], ["SETBIT", "b", LAST_BIT, 1], ["PEXPIREAT", "b", YEAR_2200_MS]])
@@ -137,9 +137,15 @@ class Pieces(BackupTest):
         self.assertEqual([one["type"] for one in self.changes()], ["string"])
         client.call("APPEND", "log", "y")
         self.assertIn("x" * 6000 + "y", json.dumps(self.changes()))
-        for query, expected in (("", "string"), ("?pieces=true", "pieces")):
-            pages = [http(self.cluster).get(f"/v1/changes/{partition}{query}").json() for partition in range(4)]
-            self.assertEqual([one["type"] for page in pages for one in page["events"] if "key" in one], [expected])
+        node = http(self.cluster)
+        for query, expected in (("", "string"), ("&pieces=true", "pieces")):
+            types = []
+            for partition in node.get("/v1/changes").json()["partitions"]:
+                page = {"cursor": "", "complete": False}
+                while not page["complete"]:
+                    page = node.insist("GET", f"/v1/changes/{partition}?cursor={page['cursor']}{query}").json()
+                    types += [one["type"] for one in page["events"] if one.get("key") == "log"]
+            self.assertEqual(types, [expected])
 
     @long_only
     def test_the_tools_of_version_0_5_read_a_string_in_pieces(self):
@@ -168,8 +174,8 @@ class Pieces(BackupTest):
         eu, us = self.start("eu,us")
 
         def stored():
-            found = re.search(rb"stored pieces: (\d+)", self.tool("inspect", "log", "--region", "eu"))
-            return int(found[1]) if found else 0
+            return max(map(int, re.findall(r"stored pieces: (\d+)", self.cluster.run(
+                "inspect", "log", "-t", self.cluster.topology, check=False).stdout)))
 
         eu.call("APPEND", "log", "x" * 10240)
         self.cluster.atoll("digest", "--wait", "100")

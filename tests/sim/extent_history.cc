@@ -25,6 +25,15 @@ class ExtentHistory : ExtentRegions {
         !crdt::KeyState(sites_[0].data, "k", crdt::KeyState::to_read).has_item_rows() && conflicts().empty(),
         "a deleted bitmap leaves rows");
   }
+  void rivals_stay_cheap() {
+    for (uint64_t round = 0; round < 10; ++round)
+      race({bit(100)}, {of(Op::del), bit(round)}, {bit(50 + round)});
+    expect(layers() <= 5, "resets of a busy bitmap pile up layers");
+    race({}, {of(Op::set, "a"), bit(8'000'000)}, {of(Op::set, "b"), bit(0)});
+    run(0, {bit(9)});
+    expect(crdt::encode(sites_[1].inbox.back()).size() < 2000 && is_in_conflict("1000000:1:"),
+           "a sparse loser is journalled with its zeros");
+  }
   void delete_meets_change() {
     Request member = of(Op::sadd);
     member.args = {"member"};
@@ -76,6 +85,18 @@ class ExtentHistory : ExtentRegions {
     race({of(Op::set, "new")}, {}, {});
     expect(layers() == 0 && conflicts().size() == 1,
            "a change of a dropped string does not reach the journal");
+  }
+  void append_passes_gap() {
+    race({of(Op::append, base_)}, {}, {});
+    run(0, {of(Op::append, "overtaken" + Bytes(120, '-'))});
+    deliver(1);
+    run(1, {of(Op::append, "early")});
+    overtake(2);
+    run(2, {of(Op::append, "!")});
+    settle();
+    expect(is_in_conflict("overtaken"), "the rest of the last extent is not listed");
+    for (const crdt::Conflict& conflict : conflicts()) drop(0, conflict);
+    expect(!is_in_conflict("overtaken"), "the rest of the last extent cannot be dropped");
   }
   void changes_overtake() {
     overtaking({of(Op::set, base_)}, of(Op::append, "1"), of(Op::append, "2"));
@@ -225,6 +246,7 @@ class ExtentHistory : ExtentRegions {
     race({}, {of(Op::append, Bytes(crdt::kValueBytesMax, 'A')), of(Op::append, "!")}, {of(Op::set, "later")});
     run(0, {of(Op::del)});
     expect(dropped_ == 1, "the journal drops a part of a loss without counting it");
+    expect(is_in_conflict("latest"), "a truncated record lacks the latest change");
   }
   void costs_stay_small() {
     const auto bytes_sent = [this] { return crdt::encode(sites_[1].inbox.back()).size(); };
@@ -247,6 +269,31 @@ class ExtentHistory : ExtentRegions {
     run(0, {bit(1), of(Op::append, base_), of(Op::setrange, "!", 5001), bit(UINT32_MAX)});
     expect(layers() == 0 && value() == "@" + base_ + "!",
            "extents are written before all nodes can read them");
+  }
+
+  // Whole nodes wait for an absent region, unless their disk is full.
+  void nodes_collect_layers() {
+    Stage stage(1, 2, 1);
+    World& world = stage.world;
+    const auto is_collected = [&world] {
+      return !nlohmann::json::parse(world.ask(0, Op::inspect, Key("k"))).contains("pieces");
+    };
+    for (const bool is_cut : {false, true}) {
+      stage.call(0, of(Op::append, base_));
+      world.run_for(Duration::seconds(2));
+      if (is_cut) world.cut(0, 1);
+      stage.call(0, of(Op::del));
+      expect(stage.wait(is_collected, Duration::seconds(20)) != is_cut,
+             "a layer is collected too early or too late");
+    }
+    world.disk(0).capacity_bytes = world.disk(0).used_bytes();
+    const auto write_and_look = [&] {
+      world.request(0, {.op = Op::set, .key = Key("filler"), .value = Bytes(100'000, 'f')},
+                    [](const region::Response*) {});
+      return is_collected();
+    };
+    expect(stage.wait(write_and_look, Duration::seconds(100)),
+           "a node with a full disk keeps a retired layer");
   }
 
   // -- Random histories
@@ -457,6 +504,9 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::full_disk_meets_change,
                                 &H::changes_overtake,
                                 &H::busy_rivals_agree,
+                                &H::append_passes_gap,
+                                &H::rivals_stay_cheap,
+                                &H::nodes_collect_layers,
                                 &H::large_appends_meet,
                                 &H::large_loss_is_counted};
   constexpr std::array kHistories{&H::writes_in_turn, &H::concurrent_bits, &H::concurrent_appends,
