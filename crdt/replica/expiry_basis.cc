@@ -113,6 +113,13 @@ void give_basis_to_string(const KeyState& key, Live& value) {
     found.give_basis(key.string(), key.string(), value);
   else
     found.give_basis(key.stored_string(), key.string(), value);
+  if (value.until_ms != kNever || !key.expired()) return;
+  // A head that has overtaken its conversion can expire beside the older value (rule 84). A write of that
+  // value must not share the head's root, or it would have expired already.
+  const auto has_ended_root = [&](const Live& l) {
+    return l.is_head() && value.shares_root_with(l) && key.string().find(l.dot) == nullptr;
+  };
+  if (std::ranges::any_of(key.stored_string().live, has_ended_root)) value.basis.clear();
 }
 
 void give_basis_to_field(const KeyState& key, const Row& stored, const Row& shown, Live& value) {

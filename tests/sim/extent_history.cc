@@ -116,6 +116,14 @@ class ExtentHistory : ExtentRegions {
     run(2, {of(Op::del)});
     settle();
     expect(is_in_conflict("unseen"), "a delete drops an overtaken change silently");
+    race({of(Op::set, "old")}, {}, {});
+    run(1, {bit(0), expire(100)});
+    deliver(0);
+    run(0, {bit(100)});
+    overtake(2);
+    tick(200);
+    run(2, {of(Op::append, "er")});
+    expect(value(2) == "older", "a write beside an early head expires at once");
   }
   void busy_rivals_agree() {
     for (const size_t at : {0, 1}) run(at, {of(Op::set, std::to_string(at)), bit(100)});
@@ -243,7 +251,8 @@ class ExtentHistory : ExtentRegions {
     expect(kept == 9'000'000 && conflicts().size() == 2, "the journal lacks a part of a large APPEND");
   }
   void large_loss_is_counted() {
-    race({}, {of(Op::append, Bytes(crdt::kValueBytesMax, 'A')), of(Op::append, "!")}, {of(Op::set, "later")});
+    race({}, {of(Op::append, Bytes(crdt::kValueBytesMax, 'A')), of(Op::append, "latest")},
+         {of(Op::set, "later")});
     run(0, {of(Op::del)});
     expect(dropped_ == 1, "the journal drops a part of a loss without counting it");
     expect(is_in_conflict("latest"), "a truncated record lacks the latest change");
@@ -286,14 +295,14 @@ class ExtentHistory : ExtentRegions {
       expect(stage.wait(is_collected, Duration::seconds(20)) != is_cut,
              "a layer is collected too early or too late");
     }
-    world.disk(0).capacity_bytes = world.disk(0).used_bytes();
-    const auto write_and_look = [&] {
-      world.request(0, {.op = Op::set, .key = Key("filler"), .value = Bytes(100'000, 'f')},
+    // The store first prepares the log segments that serve as its reserve.
+    for (int i = 0; i < 2000 && !is_collected(); ++i) {
+      if (i == 100) world.disk(0).capacity_bytes = world.disk(0).used_bytes();
+      world.request(0, {.op = Op::set, .key = Key(std::to_string(i)), .value = Bytes(5000, 'f')},
                     [](const region::Response*) {});
-      return is_collected();
-    };
-    expect(stage.wait(write_and_look, Duration::seconds(100)),
-           "a node with a full disk keeps a retired layer");
+      world.run_for(Duration::millis(20));
+    }
+    expect(is_collected(), "a node with a full disk keeps a retired layer");
   }
 
   // -- Random histories
