@@ -128,7 +128,8 @@ TEST_CASE("large keys: a delete is too large for a transaction, it keeps its pla
   world.run(GENERATE("SELECT 0", "SELECT 1"));
   world.fill("k", "1, 1500", "HINCRBY", "i, i");
   const LoweredLimit lowered(SizeLimit::draft_rows, 100);
-  for (const Words& words : Commands{{"HSET", "k", "early", "1"}, {"SADD", "n", "m"}, {"UNLINK", "k"}})
+  // The first INCR is sent back for a new request id, while the HSET waits for the merge of its key.
+  for (const Words& words : Commands{{"HSET", "k", "early", "1"}, {"INCR", "n"}, {"UNLINK", "k"}})
     world.client.send(words);
   CHECK(world.run("HSET k late 1") == ":1\r\n:1\r\n:1\r\n:1\r\n");
   CHECK(world.run("HKEYS k") == resp::encode({"late"}));

@@ -304,7 +304,8 @@ Status KeyScheduler::check_holds(KeyWaits::Waiter& first) {
 Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   const Request& request = first.request;
   if (first.batch == nullptr) {
-    if (term_.work.out.refused_forwards().overtakes(first.to)) return {Errc::unavailable, kWouldOvertake};
+    if (term_.work.out.refused_forwards().overtakes_after_wait(first.to))
+      return {Errc::unavailable, kWouldOvertake};
     if (uses_group(request) && bytes_of(request) > kDraftKeysMax &&
         declared_keys_of(request).size() > kDraftKeysMax)
       return too_many_keys();
@@ -396,7 +397,7 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
     return crdt::Hlc{seen.stamp}.wall_ms() > batch.draft().stamp().wall_ms();
   };
   if (takes_only_removals(term_) || std::ranges::any_of(request.seen, is_later) ||
-      term_.work.out.refused_forwards().overtakes(next.to))
+      term_.work.out.refused_forwards().overtakes_after_wait(next.to))
     return false;
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;

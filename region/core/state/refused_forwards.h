@@ -28,7 +28,9 @@ class RefusedForwards {
   void note(const ReplyTo& to) {
     if (raw(to.partition) >= latest_.size()) latest_.resize(size_t{raw(to.partition)} + 1);
     Latest& latest = latest_[raw(to.partition)][{to.via, to.weak}];
-    latest = {to.process, latest.process == to.process ? std::max(latest.token, to.token) : to.token};
+    if (latest.process != to.process) latest = {to.process};
+    latest.first = to.heard >= latest.token ? to.token : std::min(latest.first, to.token);
+    latest.token = std::max(latest.token, to.token);
   }
   // Its sender had not heard yet of the last one that was sent back.
   bool overtakes(const ReplyTo& to) const {
@@ -37,11 +39,17 @@ class RefusedForwards {
     const auto at = of_partition.find({to.via, to.weak});
     return at != of_partition.end() && at->second.process == to.process && to.heard < at->second.token;
   }
+  // A request that was sent before all those refusals stays. Its sender does not expect it back, and may
+  // already have repeated the later requests.
+  bool overtakes_after_wait(const ReplyTo& to) const {
+    return overtakes(to) && to.token > latest_[raw(to.partition)].at({to.via, to.weak}).first;
+  }
 
  private:
   struct Latest {
     uint32_t process = 0;  // the random part of the one that sent it: tokens count in their process
     uint64_t token = 0;
+    uint64_t first = 0;  // This is the lowest token that was sent back since the sender had heard of all.
   };
   // By partition, by sender, and by whether the request is a weak write: these have their own order.
   std::vector<std::map<std::pair<NodeNumber, bool>, Latest>> latest_;
