@@ -194,7 +194,7 @@ TEST_CASE("RESP COMMAND GETKEYS: reads no further than the words that it is aske
   for (const char* count : {"2", "0", "-1", "x", "9223372036854775807"})
     CHECK(keys_of({"SINTERCARD", count, "a"}) == invalid);
   CHECK(keys_of({"MSET", "a", "1", "b"}) == "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
-  CHECK(keys_of({"GET"}) == "-ERR wrong number of arguments for 'command|getkeys' command\r\n");
+  CHECK(keys_of({"GET"}) == "-ERR Invalid number of arguments specified for command\r\n");
 }
 
 }  // namespace atolldb::resp
