@@ -49,6 +49,22 @@ class SlotStage : public Stage {
     watch(2000, false);
   }
 
+  void kill_beside_new_node(uint32_t machine) {
+    world.kill(machine, false);
+    world.start(machine);
+    const auto serves = [&] {
+      return world.running(machine) && world.sentinel_map(machine).primaries[1].has_value();
+    };
+    expect(world.run_until(serves, Duration::seconds(10), Duration::millis(10)),
+           "a new node names no primary");
+    const uint32_t peer = (machine + 1) % world.machines();
+    world.kill(peer, false);
+    watch(2000, false);
+    expect_no_dismissal();
+    world.start(peer);
+    watch(5000, false);
+  }
+
   // A client has asked another node for the primary.
   void cut_off(uint32_t machine) {
     world.sentinel_map((machine + 1) % world.machines()).askers["127.0.0.7"] = Instant::never();
@@ -154,6 +170,7 @@ void slot_maps_follow(uint64_t seed) {
     at.kill(any());
     at.settle();
   }
+  at.kill_beside_new_node(any());
   at.cut_off(any());
 }
 

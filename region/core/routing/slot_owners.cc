@@ -133,7 +133,9 @@ void SlotOwners::offer_to_sentinels(View& view) {
       !view.is_down && !own_.withdraws && (!node_.host.stopping || canary("sentinels_name_stopping_node"));
   topology::SentinelMap& map = *node_.host.sentinel_map;
   if (view.is_down && own_.takes_clients) dismiss_at_ = node_.now.monotonic + kDismissalAfter;
-  if (view.is_down && node_.now.monotonic >= dismiss_at_) map.must_dismiss = true;
+  // A new node counts as down as soon as it misses one peer, although it can serve its clients.
+  const bool is_in_outage = view.is_down && (!view.is_new || canary("new_node_dismisses_clients"));
+  if (is_in_outage && node_.now.monotonic >= dismiss_at_) map.must_dismiss = true;
   if (!view.is_down || map.must_dismiss) dismiss_at_ = Instant::never();
   if (std::exchange(own_.takes_clients, takes_clients) != takes_clients) told_.clear();
   if (takes_clients) view.serving.push_back(node_.self);
