@@ -250,8 +250,9 @@ class From05(Upgrade, FollowerTest):
         self.set_user(node, "<first")
         for name in self.cluster.names():
             with Client(self.cluster.port(name)) as client:
-                self.assertNotEqual(client.call("ACL", "SETUSER", "shop", "-flushall"), "OK")
-                for rules in ("~* +@read", "reset +ping", "+subscribe", "+@all -@admin -config -publish"):
+                for rule in ("-flushall", "-config"):
+                    self.assertNotEqual(client.call("ACL", "SETUSER", "shop", rule), "OK")
+                for rules in ("~* +@read", "reset +ping", "+@all -@admin -debug -publish -spublish"):
                     self.assertEqual(client.call("ACL", "SETUSER", "reader-" + name, *rules.split()), "OK")
         self.set_user("us-1", "<second >added")
 

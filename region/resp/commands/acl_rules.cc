@@ -123,12 +123,19 @@ void deny_missing_rights(AclRules& rules) {
       rules.commands += " -" + name;
 }
 
-// Version 0.5 accepts these denials. It turns those of pub/sub into rights, and ignores the others.
-bool is_deniable_at_older_nodes(BytesView name) {
-  const Command* command = find_command(name.substr(0, name.find('|')));
-  if (command == nullptr) return is_among(name, {"@admin", "@pubsub"}) || !name.starts_with('@');
-  if (command->has(kPublishes | kSubscribes)) return !command->has(kUnsubscribes);
-  return command->has(kAdmin | kClusterPort) && !command->subcommands.empty();
+// Version 0.5 accepts denials that revoke permissions, name no offered command, or leave whole pub/sub
+// rights.
+bool is_deniable_at_older_nodes(BytesView name, BytesView list) {
+  const auto is_whole = [list](Command::Flag right) {
+    return !allows_any_needing(list, right) ||
+           std::ranges::all_of(commands_needing(right),
+                               [list](BytesView one) { return rules_allow_all(list, one); });
+  };
+  const Command* command = find_command(name);
+  if (name == "@pubsub" ||
+      (command != nullptr && command->has(kPublishes | kSubscribes) && !command->has(kUnsubscribes)))
+    return is_whole(kPublishes) && is_whole(kSubscribes);
+  return name == "@admin" || name == "acl" || name == "module" || actions_named(name).empty();
 }
 
 // Rules that pass this test need not be stored, so nodes and programs of version 0.5 can read their user.
@@ -137,7 +144,7 @@ bool denies_only_missing_rights(const AclRules& rules, bool is_upgraded) {
   return std::ranges::all_of(rules_in(rules.commands), [&](BytesView rule) {
     return rule.starts_with('+') || rule == kDeniesMonitor ||
            std::ranges::count(missing, rule.substr(1)) > 0 ||
-           (!is_upgraded && is_deniable_at_older_nodes(rule.substr(1)));
+           (!is_upgraded && is_deniable_at_older_nodes(rule.substr(1), rules.commands));
   });
 }
 
@@ -146,14 +153,6 @@ bool has_further_denial(BytesView list) {
   return std::ranges::any_of(rules_in(list), [](BytesView rule) {
     return rule.starts_with('-') && !is_among(rule, {kNoCommand, "-@read", "-@write"});
   });
-}
-
-// In version 0.5, a rule on one command of publishers or subscribers covers all of their commands.
-void extend_to_family(AclRules& rules, BytesView rule) {
-  if (rule.find_first_of("+-") != 0) return;
-  for (const Command::Flag right : {kPublishes, kSubscribes})
-    if (const auto names = commands_needing(right); std::ranges::count(names, rule.substr(1)) > 0)
-      for (const std::string& name : names) add_command_rule(rules.commands, rule.front() + name);
 }
 
 // Describes a user who has no rules on commands.
@@ -453,7 +452,6 @@ Result<User> with_acl_rules(User user, std::span<const BytesView> words, const P
     if (expected.empty()) expected = take_administration(user, lower(words[i]));
     if (!expected.empty())
       return {Errc::invalid, "found " + shown_acl_rule(words[i], i + 1) + ", expected " + expected};
-    if (!is_upgraded) extend_to_family(rules, lower(words[i]));
   }
   // A user without rules on commands gets none from a change of passwords or patterns.
   const bool resets = std::ranges::any_of(words, [](BytesView word) {
