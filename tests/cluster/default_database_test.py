@@ -39,6 +39,13 @@ class DefaultDatabase(SharedClusterTest):
                 commands = [("WATCH", "n"), (touch, "n"), ("MULTI",), add, ("EXEC",)]
                 self.assertEqual([client.call(*words) for words in commands][-1], replies)
 
+    def test_a_push_between_two_selects_keeps_its_database(self):
+        with Client(self.cluster.port("eu-1")) as client:
+            for line in ("MULTI", "SET count 1", "SELECT 2", "RPUSH pushed x", "SELECT 0", "INCR count", "EXEC"):
+                client.call(*line.split())
+            lines = ("LLEN pushed", "SELECT 2", "LLEN pushed")
+            self.assertEqual([client.call(*line.split()) for line in lines], [0, "OK", 1])
+
     def test_a_script_with_an_idempotency_key_runs_once(self):
         connection = http.client.HTTPConnection("127.0.0.1", self.cluster.port("eu-1") + HTTP_PORT_OFFSET)
         self.addCleanup(connection.close)

@@ -123,9 +123,17 @@ bool Execution::adopt(Result<std::deque<Step>>&& steps) {
     return false;
   }
   steps_ = std::move(*steps);
+  uint8_t selected = kDatabases;  // No step has selected a database yet.
   for (Step& step : steps_) {
-    if (step.kind != Step::Kind::command || step.has_key) continue;
-    replies_.expect_left_out(step.pieces.front().command, step.left_out);
+    if (step.kind != Step::Kind::command) continue;
+    if (step.has_key) {
+      // A step can be delayed past a SELECT. Unlike a plain command, a group names its own database.
+      if (selected != kDatabases && selected != step.key.database()) step.kind = Step::Kind::group;
+      continue;
+    }
+    const uint32_t index = step.pieces.front().command;
+    if (plan_.commands()[index].command->has(Command::kSelects)) selected = plan_.database_of(index);
+    replies_.expect_left_out(index, step.left_out);
     std::ranges::sort(step.left_out, KeyLess());
   }
   return true;
