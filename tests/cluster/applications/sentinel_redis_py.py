@@ -14,7 +14,7 @@ nodes = [("127.0.0.1", int(port)) for port in ports]
 options = {"username": os.environ["APP_USER"], "password": os.environ["APP_PASSWORD"],
            "ssl": True, "ssl_ca_certs": os.environ["APP_CA"]}
 
-sentinel = Sentinel(nodes, sentinel_kwargs=options, **options)
+sentinel = Sentinel(nodes, sentinel_kwargs={**options, "retry": None}, **options)
 client = sentinel.master_for("db1", db=1)
 
 for number in itertools.cycle(range(100)):
