@@ -56,10 +56,6 @@ def bytes_read_for_requests(pid: int) -> int:
     return sum(int((thread / "io").read_text().split("read_bytes:")[1].split()[0]) for thread in threads)
 
 
-def faults_of_loop(pid: int) -> int:
-    return int(Path(f"/proc/{pid}/task/{pid}/stat").read_text().rsplit(")")[-1].split()[9])
-
-
 def begin_prefetching(client: Client, pids: Sequence[int]) -> None:
     """Uses cold keys until a node prefetches. The first keys remain unused."""
     for key in range(2 * READS, KEYS // 2):
@@ -101,10 +97,18 @@ class OneNode(ClusterTest):
             self.assertEqual(pipeline(clients[0], reads), [1] * READS)
             self.assertGreater(cluster.status("eu-1")["prefetches"] - fetched, READS // 2)
 
-            insist(clients[0], "CLIENT", "TRACKING", "ON")
-            faults = faults_of_loop(pid)
-            self.assertEqual(clients[0].call("EXISTS", *range(KEYS - READS, KEYS)), READS)
-            self.assertLess(faults_of_loop(pid) - faults, READS // 4)
+
+class Polls(ClusterTest):
+    def test_a_poll_fetches_the_keys_that_it_registers(self) -> None:
+        with Cluster(regions="eu", nodes=1, partitions=4) as cluster, connect(cluster) as client:
+            fill(cluster)
+            evict(cluster)
+            begin_prefetching(client, [cluster.processes()["eu-1"]["pid"]])
+            insist(client, "HLEN", 0)  # A script whose first key is in memory fetches no keys itself.
+            insist(client, "CLIENT", "TRACKING", "ON")
+            fetched = cluster.status("eu-1")["prefetches"]
+            insist(client, "EVAL_RO", "return 1", READS, *range(READS))
+            self.assertGreater(cluster.status("eu-1")["prefetches"] - fetched, READS // 2)
 
 
 class Followers(ClusterTest):

@@ -96,7 +96,7 @@ foreach name, suite : {'Commands': 'cluster', 'Applications': 'long', 'Cuts': 'l
     depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
 endforeach
 
-foreach name, suite : {'OneNode': 'cluster', 'Followers': 'long'}
+foreach name, suite : {'OneNode': 'cluster', 'Followers': 'long', 'Polls': 'long'}
   test('cluster cold keys ' + name, python, args: [files('cold_keys_test.py'), name], env: cluster_environment,
     depends: [atoll_exe, atolld_exe], suite: suite, timeout: 600)
 endforeach
