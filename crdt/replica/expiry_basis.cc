@@ -95,6 +95,23 @@ struct KeptTtl {
   }
 };
 
+// Returns whether the value would expire at once through one of its roots. For example, a head that has
+// overtaken its conversion can expire beside the older value (rule 84).
+bool has_expired_root(const KeyState& key, const Live& value) {
+  const auto is_in_force = [&key](const Timer& timer) { return key.lifetimes().is_in_force(timer); };
+  if (!key.expired() && std::ranges::all_of(key.lifetimes().timers(), is_in_force)) return false;
+  Row rest = key.stored_string();
+  std::erase_if(rest.timers, is_in_force);
+  std::erase_if(rest.live, [&key](const Live& l) { return key.string().find(l.dot) != nullptr; });
+  const Live written{
+      .dot = value.dot, .hlc = value.hlc, .renewed_ms = value.renewed_ms, .basis = value.basis};
+  rest.live.push_back(written);
+  const Lifetimes after(rest, key.replica().time(), [&key](const TimerScope& scope) {
+    return is_anchored(key.replica(), key.prefix(), scope);
+  });
+  return after.has_passed(after.expiry_of(RowTag::string, rest, written).until_ms);
+}
+
 }  // namespace
 
 void give_basis_to_string(const KeyState& key, Live& value) {
@@ -113,13 +130,7 @@ void give_basis_to_string(const KeyState& key, Live& value) {
     found.give_basis(key.string(), key.string(), value);
   else
     found.give_basis(key.stored_string(), key.string(), value);
-  if (value.until_ms != kNever || !key.expired()) return;
-  // A head that has overtaken its conversion can expire beside the older value (rule 84). A write of that
-  // value must not share the head's root, or it would have expired already.
-  const auto has_ended_root = [&](const Live& l) {
-    return l.is_head() && value.shares_root_with(l) && key.string().find(l.dot) == nullptr;
-  };
-  if (std::ranges::any_of(key.stored_string().live, has_ended_root)) value.basis.clear();
+  if (value.until_ms == kNever && !value.basis.empty() && has_expired_root(key, value)) value.basis.clear();
 }
 
 void give_basis_to_field(const KeyState& key, const Row& stored, const Row& shown, Live& value) {
