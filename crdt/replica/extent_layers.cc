@@ -273,8 +273,10 @@ Collected collect_layers(const Replica& replica, KeyView name, const Dot& dot, c
                             ? mark.due_ms <= now_ms
                             : allowed.stable.covers(mark.dots) || canary("layer_collected_early");
     const bool is_needed = any_head_names(key.string().live, mark.layer);
+    // A root that is still in flight would outlive the collection, and show the string with gaps.
     const bool must_go =
-        allowed.is_disk_full || mark.state > MarkState::retired || surplus.contains(mark.layer);
+        mark.state > MarkState::retired ||
+        ((allowed.is_disk_full || surplus.contains(mark.layer)) && root_of_layer(key, mark.layer));
     if ((is_due || allowed.is_disk_full) && is_needed)
       delta.parts.push_back(mark.removal());
     else if ((is_due || must_go) && !is_needed && delta.parts.size() < kExtentsOfPortion)

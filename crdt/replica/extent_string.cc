@@ -97,8 +97,8 @@ std::optional<ExtentString> ExtentString::shown_by(const KeyState& key) {
 }
 
 // The bytes between the reach and the tail were appended, so every extent there must be full. The writer of a
-// lone tail has made sure of that. A tail names only the tails that it replaces, so its row retains a context
-// exactly while an earlier tail is in flight.
+// lone tail has made sure of that, or has flagged its tail. A tail names only the tails that it replaces, so
+// its row retains a context exactly while an earlier tail is in flight.
 const ExtentString::Measures& ExtentString::measures() const {
   if (measures_) return *measures_;
   ExtentSlot tail{kTailSlot};
@@ -118,7 +118,8 @@ const ExtentString::Measures& ExtentString::measures() const {
   uint64_t end = tail.end();
   const auto lacks_root = [this](uint64_t layer) { return !root_of_layer(*key_, layer); };
   if (end > reach && !canary("gap_reads_as_zeros") &&
-      (is_early || writers.size() > 1 || (layers_.size() > 1 && std::ranges::any_of(layers_, lacks_root)))) {
+      (is_early || writers.size() > 1 || !tail.versions.front().extent.bits().is_zero() ||
+       (layers_.size() > 1 && std::ranges::any_of(layers_, lacks_root)))) {
     uint64_t from = end - std::min<uint64_t>(end, kValueBytesMax);
     for (const ExtentSlot::Version& version : tail.versions) from = std::min(from, version.extent.end);
     end = first_gap(std::max(from, reach), end);

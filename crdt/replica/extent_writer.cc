@@ -258,6 +258,13 @@ void ExtentWriter::add_parts(const ExtentSlot& stored, Extent& extent) {
   extent.until_ms = until_ms_;
   has_changes_ = true;
   losers_.add(stored);
+  const auto awaits_tail = [this](uint64_t layer) {
+    return !key_.clock().covers(key_.stored(extent_row(layer, kTailSlot)).context);
+  };
+  // A write in flight may still remove extents. The byte 1 in a tail makes readers search for such gaps.
+  if (stored.number == kTailSlot)
+    extent.overwrite(BitPlane::of(std::ranges::any_of(stored_.layers(), awaits_tail) ? "\1" : ""),
+                     extent.line);
   std::map<RowName, DotSet> rows{{extent_row(layer_, stored.number), {}}};
   for (const ExtentSlot::Version& version : stored.versions)
     for (const auto& [row, dot] : version.values) rows[row].insert(dot);
