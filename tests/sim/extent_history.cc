@@ -243,7 +243,7 @@ class ExtentHistory : ExtentRegions {
   }
   void large_appends_meet() {
     race({of(Op::append, base_)}, {of(Op::append, Bytes(100'000, 'A'))},
-         {of(Op::append, Bytes(9'000'000, 'B'))});
+         {of(Op::append, Bytes(size_t{9} << 20, 'B'))});
     expect(conflicts().size() == 2, "a run of lost extents is not one conflict");
     run(0, {of(Op::del)});
     int64_t kept = 0;
