@@ -248,7 +248,7 @@ class ExtentHistory : ExtentRegions {
     run(0, {of(Op::del)});
     int64_t kept = 0;
     for (const crdt::Conflict& conflict : conflicts()) kept += std::ranges::count(conflict.value, 'B');
-    expect(kept == 9'000'000 && conflicts().size() == 2, "the journal lacks a part of a large APPEND");
+    expect(kept == 9 << 20 && conflicts().size() == 2, "the journal lacks a part of a large APPEND");
   }
   void large_loss_is_counted() {
     race({}, {of(Op::append, Bytes(crdt::kValueBytesMax, 'A')), of(Op::append, "latest")},
