@@ -237,11 +237,12 @@ TEST_CASE("lone commands: a large read takes many turns, writes of its key pass 
   const Case one = GENERATE_COPY(
       Case{with_items({"HSET", "k"}, kItems, {"#", "old"}),
            {"HGETALL", "k"},
-           {with_items({"HSET", "k"}, 50, {"#", "new"}), {"DEL", "k"}}},
+           {with_items({"HSET", "k"}, 50, {"#", "new"}), with_items({"HDEL", "k"}, 25)}},
       Case{with_items({"SADD", "k"}, kItems), {"SMEMBERS", "k"}, {{"SPOP", "k", "50"}, {"SET", "k", "v"}}},
       Case{with_items({"ZADD", "k"}, 300, {"#", "#"}),
            with_items({"ZUNION", "30"}, 30, {"k"}),  // It reads the index in each turn.
            {{"ZPOPMAX", "k", "50"}, {"ZINCRBY", "k", "1e6", "7"}}});
+  INFO(one.read.front());
   WorldOptions options{
       .regions = 1, .nodes = 2, .n = 1, .r = 1, .w = 1, .partitions = 1, .local_delay_us = 10};
   options.clears.at_once_max = 1;

@@ -46,6 +46,7 @@ struct ThreeInARow {
   }
   static WorldOptions options(uint32_t w) {
     WorldOptions out = one_region(1);
+    out.seed = 2;  // With this seed, a returning coordinator wins the race for its partition.
     out.w = w;
     out.r = out.n + 1 - w;
     return out;
