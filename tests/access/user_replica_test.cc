@@ -201,7 +201,7 @@ TEST_CASE("users: ACL SETUSER after other changes, it neither adds nor restores 
 TEST_CASE("users: a reader gets a rule on commands, it keeps its other rights and gains none", "[access]") {
   const std::vector<BytesView> words{"-keys", "~c"};
   const User user = resp::with_acl_rules(one_user("read = [\"b\"]").users[0], words, password_secret).value();
-  CHECK(user.commands == "+@all -@write -publish -spublish -keys");
+  CHECK(user.commands == "+@all -@write -publish -spublish -monitor -keys");
   CHECK(user.write.empty());
 }
 

@@ -130,7 +130,7 @@ TEST_CASE("compiling: a script of up to 64 KiB runs, and is compiled once", "[sc
 }
 
 TEST_CASE("compiling: a script of 1 MiB runs, and displaces no short script", "[script]") {
-  ScriptRig rig;
+  ScriptRig rig(50 * testing::kFewSteps);
   const Bytes short_script = script_of_helpers(26'000, "type(f99)");
   CHECK(rig.text(short_script) == "function");
   CHECK(rig.text(script_of_helpers(region::kScriptBytesMax - 300, "type(f99)")) == "function");
