@@ -125,6 +125,20 @@ class ExtentHistory : ExtentRegions {
     run(2, {of(Op::append, "er")});
     expect(value(2) == "older", "a write beside an early head expires at once");
   }
+  // COPY, RENAME, MOVE and DUMP read with `get` or `pieces`, and BITOP reads with `getrange`.
+  void copy_meets_padding() {
+    for (const int64_t offset : {3000, 20'000}) {
+      overtaking({of(Op::del), bit(1)}, of(Op::append, "late"), of(Op::setrange, "!", offset));
+      for (const Op op : {Op::get, Op::getrange, Op::pieces}) {
+        const region::Response copy = read(of(op), 2);
+        expect(copy.outcome != region::Outcome::done && copy.code == Errc::unavailable,
+               "a copy has padding in the place of an APPEND");
+      }
+      settle();
+      expect(read(of(Op::pieces), 2).values.size() == 1 && value(2).starts_with("@late"),
+             "a padded string cannot be copied after its changes have arrived");
+    }
+  }
   void busy_rivals_agree() {
     for (const size_t at : {0, 1}) run(at, {of(Op::set, std::to_string(at)), bit(100)});
     for (uint64_t round = 0; round < 6; ++round)
@@ -517,7 +531,8 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::rivals_stay_cheap,
                                 &H::nodes_collect_layers,
                                 &H::large_appends_meet,
-                                &H::large_loss_is_counted};
+                                &H::large_loss_is_counted,
+                                &H::copy_meets_padding};
   constexpr std::array kHistories{&H::writes_in_turn, &H::concurrent_bits, &H::concurrent_appends,
                                   &H::appends_and_deletes, &H::anything};
   const auto run =
