@@ -131,6 +131,24 @@ class Pieces(BackupTest):
         self.tool("import", server.url, "--yes")
         self.assert_filled(client)
 
+    def test_an_export_has_whole_strings_unless_the_user_asks_for_pieces(self):
+        client, = self.start()
+        text = "0123456789" * 30_000
+        pipeline(client, [["APPEND", "log", text], ["PEXPIREAT", "log", YEAR_2200_MS],
+                          ["SETBIT", "bits", 40_001, 1], ["SETBIT", "bits", 79_999, 0]])
+        self.tool("backup", "--to", self.path("backup"))
+
+        def exported(*words):
+            lines = [json.loads(line) for line in self.tool("export", *words).splitlines()]
+            return sorted(({**one, "stamp": None} for one in lines), key=lambda one: one["key"])
+
+        self.assertEqual({(one["key"], "pieces" in one) for one in exported("--pieces")},
+                         {("bits", True), ("log", True)})
+        found = [exported(), exported("--from", self.path("backup"))]
+        pipeline(client, [["SET", "log", text, "PXAT", YEAR_2200_MS],
+                          ["SET", "bits", bytes(5000) + b"@" + bytes(4999)]])
+        self.assertTrue(found == [exported()] * 2)
+
     def test_feed_readers_get_whole_strings_unless_they_ask_for_pieces(self):
         client, = self.start()
         client.call("APPEND", "log", "x" * 6000)

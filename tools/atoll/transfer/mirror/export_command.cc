@@ -88,7 +88,7 @@ void register_export(CLI::App& app, Globals& globals) {
                             return migration::run_live_export(arguments, *options);
                           if (!options->rdb_path.empty())
                             return migration::run_rdb_export(arguments, *options);
-                          return migration::run_json_export(arguments);
+                          return migration::run_json_export(arguments, *options);
                         });
   CLI::App& own = command.app;
   CLI::Option* const from =
@@ -99,6 +99,9 @@ void register_export(CLI::App& app, Globals& globals) {
   command.add_decrypt_with()->needs(from);
   CLI::Option* const file = add_rdb_options(own, *options);
   CLI::Option* const follow = add_cut_over_options(command, *options)->excludes(from)->excludes(file);
+  own.add_flag("--pieces", options->prints_pieces, "Print strings in pieces without their zeros")
+      ->excludes(file)
+      ->excludes(follow);
   CLI::Option* const replace =
       own.add_flag("--replace", command.arguments().replace,
                    "Overwrite the RDB file, or overwrite and delete the keys that the target has");

@@ -11,6 +11,8 @@
 namespace atolldb::tools::migration {
 
 struct ExportOptions {
+  bool prints_pieces = false;
+
   std::string rdb_path;
   rdb::Format format = rdb::Format::redis_7_0;
   std::optional<rdb::SizeForm> size_form;
@@ -22,7 +24,7 @@ struct ExportOptions {
   uint32_t last_comparison_seconds = 1;
 };
 
-Status run_json_export(const backup::Arguments& arguments);
+Status run_json_export(const backup::Arguments& arguments, const ExportOptions& options);
 Status run_rdb_export(const backup::Arguments& arguments, const ExportOptions& options);
 Status run_live_export(const backup::Arguments& arguments, const ExportOptions& options);
 

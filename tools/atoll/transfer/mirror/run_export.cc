@@ -5,6 +5,8 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "crdt/deltas/extent_items.h"
+#include "crdt/encoding/sizes.h"
 #include "tools/atoll/transfer/backup/choose_source.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/cluster/dump.h"
@@ -66,6 +68,46 @@ Status export_lines(const Arguments& arguments, Meter& meter, const LineVisitor&
   if (exported && !has_keys) arguments.warn("found no key to export");
   return exported;
 }
+
+// Joins the lines of a string in pieces into one line, if the string fits into one value.
+class WholeStringJoiner {
+ public:
+  explicit WholeStringJoiner(LineVisitor visit) : visit_(std::move(visit)) {}
+
+  Status add(Line&& line) {
+    const bool has_extents = line.is_shown() && line.piece.kind == crdt::Piece::Kind::extents;
+    if (has_extents && !is_joining() && !line.piece.items.empty()) begin(line.piece);
+    if (!is_joining()) return visit_(std::move(line));
+    if (!has_extents) {
+      const Status released = release();
+      return released ? visit_(std::move(line)) : released;
+    }
+    Bytes& value = whole_.piece.items.front().values.front().value;
+    for (const crdt::PieceItem& item : line.piece.items) {
+      if (crdt::is_length_item(item)) continue;
+      const uint64_t offset = crdt::offset_of_slot(crdt::slot_of_item(item));
+      if (offset < value.size()) crdt::plane_in(item).bytes().copy(&value[offset], value.size() - offset);
+    }
+    whole_.more = line.more;
+    return line.more ? ok() : release();
+  }
+
+ private:
+  bool is_joining() const { return !whole_.piece.items.empty(); }
+  Status release() { return visit_(std::exchange(whole_, Line())); }
+
+  void begin(const crdt::Piece& piece) {
+    const crdt::PieceItem& first = piece.items.front();
+    if (!crdt::is_length_item(first) || crdt::length_in(first) > crdt::kValueBytesMax) return;
+    whole_.piece.key = piece.key;
+    whole_.piece.until_ms = piece.until_ms;
+    whole_.piece.items.emplace_back().values.push_back(
+        {Bytes(crdt::length_in(first), '\0'), first.values.front().stamp});
+  }
+
+  const LineVisitor visit_;
+  Line whole_;
+};
 
 // Writes one RDB file. The file gets its end mark only after all keys have been read.
 class RdbExport {
@@ -169,7 +211,7 @@ Status run_rdb_export(const Arguments& arguments, const ExportOptions& options) 
   return status;
 }
 
-Status run_json_export(const Arguments& arguments) {
+Status run_json_export(const Arguments& arguments, const ExportOptions& options) {
   auto out = File::standard_output();
   if (!out) return out.error();
   std::string text;
@@ -179,7 +221,11 @@ Status run_json_export(const Arguments& arguments) {
     return text.size() < kFlushAfterBytes ? ok() : out->write(std::exchange(text, {}));
   };
   Meter meter("exporting", arguments.rate, isatty(STDOUT_FILENO) == 1 ? Meter::Shown::no : Meter::Shown::yes);
-  Status status = export_lines(arguments, meter, print);
+  WholeStringJoiner joiner(print);
+  Status status = export_lines(arguments, meter, [&](Line&& line) {
+    if (options.prints_pieces) return print(std::move(line));
+    return joiner.add(std::move(line));
+  });
   if (status) status = out->write(text);
   if (status) status = out->sync();
   if (status || out->size() == 0) return status;
