@@ -125,6 +125,17 @@ void check_command(FilledWorld& world, const Row& row, const Bytes& command, boo
 
 }  // namespace
 
+TEST_CASE("limits: a read exceeds a size limit, its error names a key", "[region]") {
+  FilledWorld world(1);
+  const auto error_of = [&](SizeLimit limit, const Bytes& command) {
+    const LoweredLimit lowered(limit, 1);
+    return world.run(command + FilledWorld::kDelete);
+  };
+  CHECK_THAT(error_of(SizeLimit::read_bytes, "MGET text new"), Catch::Contains("(key 'text')"));
+  CHECK_THAT(error_of(SizeLimit::combined_bytes, "SINTER set set"), Catch::Contains("(key 'set')"));
+  CHECK_THAT(error_of(SizeLimit::lcs_words, "LCS text text"), Catch::Contains("(keys 'text' and 'text')"));
+}
+
 TEST_CASE("limits: a command before a DEL exceeds each limit in turn, the data is delivered or intact",
           "[region]") {
   REQUIRE(rows().size() == static_cast<size_t>(SizeLimit::count));

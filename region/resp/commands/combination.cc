@@ -5,6 +5,7 @@
 #include <span>
 #include <unordered_map>
 
+#include "crdt/base/printable.h"
 #include "crdt/base/size_limits.h"
 #include "region/resp/commands/result_store.h"
 
@@ -110,8 +111,9 @@ bool Combination::take(std::vector<Response>&& responses) {
   add_candidates();
   if (!is_adding_) advance();
   if (result_bytes_ <= limit_of(SizeLimit::combined_bytes, c_.read_bytes_max())) return true;
-  c_.reply.error(Failure(ErrorCode::too_large, "the members of the result have more than " +
-                                                   std::to_string(c_.read_bytes_max()) + " bytes together"));
+  c_.reply.error(Failure(ErrorCode::too_large,
+                         "the members of the result have more than " + std::to_string(c_.read_bytes_max()) +
+                             " bytes together (key '" + printable_name(query_.sources.front().key) + "')"));
   return false;
 }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/printable.h"
 #include "crdt/base/size_limits.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -114,7 +115,8 @@ Routine lcs(Conversation& c, const Node&) {
     co_return c.reply.error(
         Failure(ErrorCode::too_large,
                 "strings of " + std::to_string(first.size()) + " and " + std::to_string(second.size()) +
-                    " bytes are too long for LCS, which can compare about 16000 bytes with 16000"));
+                    " bytes are too long for LCS, which can compare about 16000 bytes with 16000 (keys '" +
+                    printable_name(c.words[1]) + "' and '" + printable_name(c.words[2]) + "')"));
   c.steps += 2 * words;
   write_lcs(c.reply, first, common_runs(first, second), options);
 }

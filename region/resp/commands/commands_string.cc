@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <unordered_set>
 
+#include "crdt/base/printable.h"
 #include "region/request/arguments.h"
 #include "region/request/value_condition.h"
 #include "region/request/write_effects.h"
@@ -156,7 +157,8 @@ Routine mget(Conversation& c, const Node&) {
     if (copies * values.front().value.size() > Conversation::kAnswerBytesMax) {
       c.reply.error(Failure(ErrorCode::too_large, "the values that this command reads are larger than " +
                                                       std::to_string(Conversation::kAnswerBytesMax >> 20) +
-                                                      " MiB together; read fewer at once"));
+                                                      " MiB together; read fewer at once (key '" +
+                                                      printable_name(c.words[1]) + "')"));
       co_return;
     }
     values.resize(copies, Response(values.front()));
