@@ -81,7 +81,9 @@ void node_returns_far_behind(uint64_t seed) {
 }
 
 void returned_node_has_clients(uint64_t seed) {
-  Return at(many_partitions(seed), kLargeBacklog);
+  WorldOptions options = many_partitions(seed);
+  options.network.ring_buffer = Duration::seconds(30);  // No lane can pass the bytes in a network's buffers.
+  Return at(options, kLargeBacklog);
   expect(at.world.run_until([&] { return at.world.has_vote(at.returned); }, Duration::seconds(5)), "no vote");
   expect(at.write_for(at.returned, Duration::seconds(6)) < Duration::seconds(1),
          "a reply waits behind old updates");
