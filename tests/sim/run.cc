@@ -351,6 +351,15 @@ class Runner {
     return 0;
   }
 
+  // A replica can find a damaged row after the cluster has converged, and then fetches its partition again.
+  bool is_any_holder_recovering() {
+    for (uint32_t p = 0; p < plan_.world.partitions; ++p) {
+      const uint32_t machine = holder(PartitionId{static_cast<uint16_t>(p)});
+      if (world_.running(machine) && !world_.has_vote(machine)) return true;
+    }
+    return false;
+  }
+
   // Nothing but clocks was touched, and fewer than half of those. Drift stays far below a second.
   bool most_clocks_are_right() const {
     std::set<uint32_t> wrong;
@@ -379,6 +388,9 @@ class Runner {
     std::ranges::copy_if(expiring_, std::back_inserter(sorted),
                          [](const Operation& o) { return is_of_sorted_sets(o.key); });
     if (converged) read_sorted_keys(world_, sorted);
+    if (converged && is_any_holder_recovering())
+      converged = world_.run_until([this] { return world_.converged(); },
+                                   kConvergenceBound + time_on_slow_links(plan_), Duration::millis(500));
     compare();
     Evidence evidence{result_.history, world_.facts()};
     const uint32_t partitions = plan_.world.partitions;
