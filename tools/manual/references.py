@@ -74,10 +74,12 @@ def alerts() -> dict[str, str]:
 
 def redis_commands() -> tuple[dict[str, str], list[tuple[str, str]]]:
     """Returns the summary of each offered command, and the names and the reason of each row of refused commands."""
-    source = "".join(path.read_text() for path in sorted(ROOT.glob("region/resp/**/commands_*.cc")))
+    paths = [*ROOT.glob("region/resp/**/commands_*.cc"), *ROOT.glob("region/resp/**/sentinel*.cc")]
+    source = "".join(path.read_text() for path in sorted(paths))
     rows = re.findall(rf'\{{"([a-z_]+)",\s*-?\d+,\s*k[^{{}}]*?((?="[A-Z][^"]* )(?:{LITERAL}\s*)+),', source)
     offered = {name.upper(): "".join(map(json.loads, re.findall(LITERAL, texts))) for name, texts in rows}
-    refused = re.findall(r'\{"([a-z_ -]+) ",\s*"(.*?)"', (ROOT / "region/resp/commands/not_offered.cc").read_text())
+    refusals = (ROOT / "region/resp/commands/not_offered.cc").read_text().split("kProbes")[0]
+    refused = re.findall(r'\{"([a-z_ -]+) ",\s*"(.*?)"', refusals)
     return offered, [(names.upper(), why) for names, why in refused if names.upper().split()[0] not in offered]
 
 
