@@ -14,6 +14,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/scheduler/key_draft.h"
 #include "tests/crdt/map_rows.h"
+#include "tests/sim/extent_history.h"
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {
