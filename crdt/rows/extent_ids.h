@@ -1,7 +1,7 @@
 #pragma once
 // Names the rows of a string in extents (docs/internals/formats/row.md).
 //
-// Such a string is a sibling of the string row, its *head*, which holds no bytes. The head decides conflicts
+// The string is a sibling of the string row, its *head*, which holds no bytes. The head decides conflicts
 // with other values, and has the TTL. Every change writes a new head. A head names its *layers*: the rows
 // whose ids begin with the number of a conversion. Heads of the same *family* have begun with the same bytes,
 // and are read as one string.

@@ -294,7 +294,7 @@ std::string command_rules_of(const AclRules& rules, const User& user) {
              : out;
 }
 
-// Such a rule, as for a subcommand that only Valkey has, has no effect.
+// A rule for an unknown subcommand, such as one that only Valkey has, has no effect.
 bool grants_unknown_subcommand(BytesView rule) {
   if (!rule.starts_with('+')) return false;
   const Command* command = find_command(rule.substr(1, rule.find('|') - 1));
