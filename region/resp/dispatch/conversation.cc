@@ -18,7 +18,6 @@ void Conversation::run(Routine&& routine) {
 namespace {
 
 constexpr size_t kApartBytes = 80;  // the memory overhead of a value in a vector or a tree
-constexpr const char* kReadFewerValues = " MiB of memory; read fewer at once";
 
 // Most requests are sent without keeping a copy of their key, so their error names the command's first key.
 [[gnu::cold]] Response with_first_key(Response refusal, const std::vector<Bytes>& words) {
@@ -114,11 +113,12 @@ void Conversation::bound(const region::Request& request, region::Response& respo
   const size_t held_max = stores_result ? kStoredHeldBytesMax : kHeldBytesMax;
   if (answer_bytes_ > limit_of(SizeLimit::read_bytes, read_bytes_max()) ||
       hold_.bytes() - command_bytes_ + held > held_max) {
-    response = region::rejected(Errc::too_large, "the values that this command reads are larger than " +
-                                                     std::to_string(read_bytes_max() >> 20) +
-                                                     " MiB together, or too many for " +
-                                                     std::to_string(held_max >> 20) + kReadFewerValues);
-    if (kept_ > 0 && !request.key.bytes().empty()) region::name_key_in(response.message, request.key.bytes());
+    response = region::rejected(
+        Errc::too_large, "the values that this command reads are larger than " +
+                             std::to_string(read_bytes_max() >> 20) + " MiB together, or too many for " +
+                             std::to_string(held_max >> 20) + " MiB of memory; read fewer at once");
+    size_error_lacks_key_ = kept_ == 0 || request.key.bytes().empty();
+    if (!size_error_lacks_key_) region::name_key_in(response.message, request.key.bytes());
   } else if (!hold_.grow(held)) {
     response = region::rejected(
         Errc::busy, "this node's buffer for values that commands are reading is full; try again soon");
@@ -127,7 +127,7 @@ void Conversation::bound(const region::Request& request, region::Response& respo
 
 bool Conversation::failed(const region::Response& response) {
   if (response.outcome == region::Outcome::done) return false;
-  if (response.message.ends_with(kReadFewerValues))
+  if (response.code == Errc::too_large && size_error_lacks_key_)
     render_failure(reply, with_first_key(response, command_));
   else
     render_failure(reply, response);

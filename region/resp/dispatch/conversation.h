@@ -231,6 +231,7 @@ class Conversation {
   size_t command_bytes_;              // the part of hold_ that is reserved for the command itself
   size_t kept_bytes_ = 0, kept_ = 0;  // the size of the kept responses, without and with overhead
   size_t answer_bytes_ = 0;           // the size of the kept responses plus those of the current round
+  bool size_error_lacks_key_ = false;
 };
 
 }  // namespace atolldb::resp
