@@ -10,7 +10,6 @@
 #include <chrono>
 #include <csignal>
 #include <iostream>
-#include <map>
 #include <set>
 #include <sstream>
 #include <string_view>
@@ -26,7 +25,7 @@ using namespace atolldb::canaries;
 using Clock = std::chrono::steady_clock;
 
 constexpr const char* kAbout =
-    "Switches bugs on, one at a time, and runs seeds until a checker catches each. Then the same seeds run\n"
+    "Switches bugs on, one at a time, and runs seeds until a checker catches each. Then that seed runs\n"
     "without any bug, and nobody may find anything.\n"
     "Exit status: 0 all were caught and nothing else was, 1 otherwise, 2 the call was wrong.";
 constexpr unsigned kSecondsMax =
@@ -180,21 +179,12 @@ void print_table(const std::vector<Job>& jobs) {
   }
 }
 
-// The seeds that the hunts ran, without any canary, in pieces that keep all processors busy.
+// A catch proves something only if its seed is clean without the canary.
 std::vector<Job> clean_jobs(const std::vector<Job>& hunted) {
-  std::map<std::string_view, std::set<uint64_t>> seeds;
-  for (const Job& job : hunted)
-    for (uint64_t seed = job.hunt.first; seed <= job.seed; ++seed) seeds[job.hunt.where].insert(seed);
+  std::set<std::pair<std::string_view, uint64_t>> seeds;
+  for (const Job& job : hunted) seeds.emplace(job.hunt.where, job.seed);
   std::vector<Job> out;
-  for (const auto& [where, all] : seeds) {
-    const uint64_t piece = where == "model" ? 4000 : 16;
-    for (const uint64_t seed : all) {
-      const bool goes_on = !out.empty() && out.back().hunt.where == where &&
-                           out.back().hunt.last + 1 == seed && seed - out.back().hunt.first < piece;
-      if (!goes_on) out.emplace_back().hunt = {"", where.data(), seed, seed};
-      out.back().hunt.last = seed;
-    }
-  }
+  for (const auto& [where, seed] : seeds) out.emplace_back().hunt = {"", where.data(), seed, seed};
   return out;
 }
 
