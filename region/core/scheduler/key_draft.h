@@ -159,8 +159,8 @@ class KeyDraft {
   // Consecutive operations with the trait kOnStringBytes share this copy of the key's string.
   std::unique_ptr<StringBuffer> buffer_;
   size_t loaded_bytes_ = 0;
-  bool is_in_extents_ =
-      false;  // A request has found the string in extents, so the buffer is not tried again.
+  // A request has found the string in extents, so the buffer is not tried again.
+  bool is_in_extents_ = false;
   uint64_t first_field_expiry_ = crdt::kNever;
   bool shares_rows_ = false;
   size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`
