@@ -187,7 +187,7 @@ Found LoggedStore::find(BytesView key, Bytes& value, Table::Part part) {
 }
 
 bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part,
-                       Detail detail) {
+                       Detail detail, RowKeyTest is_unneeded) {
   const BytesView head = part == Table::Part::rows ? common_key_head(from, to) : BytesView();
   Above all;
   const auto memtables = above(part, all);
@@ -199,8 +199,10 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
   // A walk within a walk must not replace the entry that the outer walk is reading.
   const bool fills_cache = uses_cache && !cached && walks_ == 0;
   if (fills_cache) checkpointed.begin(from, to);
-  WalkFindings findings{
-      .checkpointed = fills_cache ? &checkpointed : nullptr, .unsaved = frozen_ ? 2U : 1U, .detail = detail};
+  WalkFindings findings{.checkpointed = fills_cache ? &checkpointed : nullptr,
+                        .unsaved = frozen_ ? 2U : 1U,
+                        .detail = detail,
+                        .is_unneeded = is_unneeded};
   Steps unbounded{SIZE_MAX, {}};
   Steps& own = steps != nullptr ? *steps : unbounded;
   const size_t before = own.left;
@@ -254,8 +256,9 @@ Found LoggedStore::get_meta(BytesView key, Bytes& value) { return find(key, valu
 bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) {
   return walk(from, to, visit, steps, Table::Part::rows);
 }
-bool LoggedStore::walk_summaries(BytesView from, BytesView to, const RowVisitor& visit) {
-  return walk(from, to, visit, nullptr, Table::Part::rows, Detail::summaries);
+bool LoggedStore::skim(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Detail detail,
+                       RowKeyTest is_unneeded) {
+  return walk(from, to, visit, steps, Table::Part::rows, detail, is_unneeded);
 }
 bool LoggedStore::walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) {
   return walk(from, to, visit, steps, Table::Part::meta);

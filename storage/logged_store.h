@@ -50,7 +50,8 @@ class LoggedStore : public Store {
   using Store::walk, Store::walk_meta;
   bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) override;
   bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) override;
-  bool walk_summaries(BytesView from, BytesView to, const RowVisitor& visit) override;
+  bool skim(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Detail detail,
+            RowKeyTest is_unneeded) override;
   Found get_meta(BytesView key, Bytes& value) override;
   bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) override;
   bool log_damaged() const override { return damaged_; }
@@ -111,7 +112,7 @@ class LoggedStore : public Store {
   std::span<const Memtable* const> above(Table::Part part, Above& all) const;
   Found find(BytesView key, Bytes& value, Table::Part part);
   bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part,
-            Detail detail = Detail::rows);
+            Detail detail = Detail::rows, RowKeyTest is_unneeded = nullptr);
   void close(const Gap& gap, Table::Part part);
   void drop_log();
   bool may_be_damaged(BytesView from, BytesView to) const;

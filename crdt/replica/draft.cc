@@ -211,25 +211,35 @@ bool Draft::get_beneath(BytesView row_key, Bytes& row) const {
   return false;
 }
 
-void Draft::walk_beneath(BytesView from, BytesView to, const Visitor& visit) {
-  if (from != stored_.prefix() || to != key_end(from)) return replica_.rows_.walk(from, to, visit);
+void Draft::skim_beneath(BytesView from, BytesView to, const Visitor& visit) {
+  if (from != stored_.prefix() || to != key_end(from)) return replica_.rows_.skim(from, to, visit);
   if (first_stored_)
-    return first_stored_->walk(from, to, visit, std::bind_front(&Rows::walk, &replica_.rows_));
+    return first_stored_->walk(from, to, visit, std::bind_front(&Rows::skim, &replica_.rows_));
   FirstRows first;
   size_t bytes = 0;
   const auto keep_and_visit = [&](BytesView key, BytesView row) {
-    const bool fits = (bytes += key.size() + row.size()) <= kFirstStoredBytesMax;
+    const bool fits =
+        first.are_all && !is_in_journal(key) && (bytes += key.size() + row.size()) <= kFirstStoredBytesMax;
     if (fits) first.rows.emplace_back(key, row);
     const bool goes_on = visit(key, row);
     first.are_all = fits && goes_on;
     return goes_on;
   };
-  replica_.rows_.walk(from, to, std::cref(keep_and_visit));
+  replica_.rows_.skim(from, to, std::cref(keep_and_visit));
   first_stored_ = std::move(first);
 }
 
 void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
-  walk_over<false, false>(from, to, visit, std::bind_front(&Draft::walk_beneath, this));
+  walk_over<false, false>(from, to, visit, std::bind_front(&Rows::walk, &replica_.rows_));
+}
+
+// A journal record becomes one byte, because a draft takes an empty row for an erased one.
+void Draft::skim(BytesView from, BytesView to, const Visitor& visit) {
+  walk_over<false, false>(from, to, visit, [this](BytesView low, BytesView high, const Visitor& each) {
+    skim_beneath(low, high, [&each](BytesView key, BytesView row) {
+      return each(key, is_in_journal(key) ? BytesView("-") : row);
+    });
+  });
 }
 
 void Draft::walk_back(BytesView from, BytesView to, const Visitor& visit) {

@@ -87,12 +87,13 @@ class Draft final : private Rows {
   void put(BytesView row_key, Bytes&& row, bool is_new) override;
   void erase(BytesView row_key) override;
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) override;
+  void skim(BytesView from, BytesView to, const Visitor& visit) override;
   void walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
   void walk_back(BytesView from, BytesView to, const Visitor& visit) override;
   void walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) override;
 
-  void walk_beneath(BytesView from, BytesView to, const Visitor& visit);
+  void skim_beneath(BytesView from, BytesView to, const Visitor& visit);
   bool get_beneath(BytesView row_key, Bytes& row) const;
   bool read_unmetered(BytesView row_key, Bytes& row) const;
   void postpone_indexing(BytesView row_key, bool is_new, size_t row_bytes);

@@ -17,7 +17,7 @@ constexpr size_t kUpdateBytesOfBaseline = 24;  // The rest of an item's part nee
 constexpr size_t kRecordsOfPortionMax = 500, kRecordBytesOfPortionMax = 4U << 20;
 
 bool has_fewer_rows(const KeyRows& key, size_t rows) {
-  key.replica().rows().walk(key.prefix(), key_end(key.prefix()),
+  key.replica().rows().skim(key.prefix(), key_end(key.prefix()),
                             [&rows](BytesView, BytesView) { return --rows > 0; });
   return rows > 0;
 }

@@ -84,7 +84,7 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
       totals_.push_back(std::move(held));
     return true;
   };
-  replica.rows().walk(prefix_, key_end(prefix_), std::cref(visit));
+  replica.rows().skim(prefix_, key_end(prefix_), std::cref(visit));
   if (at_journal && !sweeping)
     replica.rows().walk(tag_end(prefix_, RowTag::journal), key_end(prefix_), std::cref(visit));
   if (replica.dated()) apply_time();

@@ -174,12 +174,12 @@ Type Replica::type(KeyView key) const {
   bool may_have_head = false;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowTag tag = name_in(row_key).tag;
-    if (holds_live(bytes)) out = key_type_of(tag);
+    if (tag != RowTag::journal && holds_live(bytes)) out = key_type_of(tag);
     may_have_head = tag == RowTag::string && is_dated(bytes) && bytes.size() <= kRowOfHeadsBytesMax;
     undecided = out == Type::none && (is_item(tag) || tag == RowTag::journal);
     return out == Type::none && !undecided;
   };
-  rows_.walk(rows.prefix(), key_end(rows.prefix()), std::cref(visit));
+  rows_.skim(rows.prefix(), key_end(rows.prefix()), std::cref(visit));
   if (may_have_head) return KeyState(*this, key, KeyState::to_read).type();
   if (!undecided) return out;
   for (const Collection& collection : kCollections)

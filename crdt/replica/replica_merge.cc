@@ -84,7 +84,7 @@ ItemsHeld walk_to_clear(const Replica& replica, BytesView prefix, size_t items_m
     return ItemsHeld::none;
   }
   const Bytes end = key_end(prefix);
-  rows.walk(prefix, end, std::cref(visit));
+  rows.skim(prefix, end, std::cref(visit));
   if (at_journal) rows.walk(tag_end(prefix, RowTag::journal), end, std::cref(visit));
   const ItemsHeld held = at_idle ? ItemsHeld::live : ItemsHeld::all;
   if (held == ItemsHeld::live) {
@@ -240,7 +240,7 @@ Row stored_row(Rows& rows, BytesView prefix, const RowName& name) {
 
 bool has_rows_from_items_on(Rows& rows, BytesView prefix) {
   bool found = false;
-  rows.walk(items_begin(prefix), key_end(prefix), [&found](BytesView, BytesView) { return !(found = true); });
+  rows.skim(items_begin(prefix), key_end(prefix), [&found](BytesView, BytesView) { return !(found = true); });
   return found;
 }
 

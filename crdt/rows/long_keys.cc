@@ -6,7 +6,7 @@ namespace {
 
 bool has_any_row(Rows& rows, BytesView prefix) {
   bool found = false;
-  rows.walk(prefix, key_end(prefix), [&found](BytesView, BytesView) {
+  rows.skim(prefix, key_end(prefix), [&found](BytesView, BytesView) {
     found = true;
     return false;
   });

@@ -82,6 +82,11 @@ Bytes long_key_prefix(const KeyPlace& place, KeyView fingerprint);
 
 // Where all journal records of a key begin.
 constexpr RowName journal_place() { return {RowTag::journal, {}}; }
+// Returns whether the row key names a journal record.
+inline bool is_in_journal(BytesView row_key) {
+  return row_key.size() > sizeof(RowId) &&
+         row_key[row_key.size() - sizeof(RowId) - 1] == static_cast<char>(RowTag::journal);
+}
 // Of a total's name.
 Actor actor_of(const RowName& total);
 

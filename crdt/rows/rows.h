@@ -29,8 +29,10 @@ class Rows {
                     const std::function<bool(BytesView key, BytesView row)>& visit) = 0;
   // Visits the same rows as walk(), in descending order.
   virtual void walk_back(BytesView from, BytesView to, const Visitor& visit) = 0;
-  // Works like walk(), but may pass the summary of a large string (plain_set.h) in place of its row.
-  virtual void walk_summaries(BytesView from, BytesView to, const Visitor& visit) { walk(from, to, visit); }
+  // Works like walk(), but may pass any bytes in place of a journal record, which can be as large as a value.
+  virtual void skim(BytesView from, BytesView to, const Visitor& visit) { walk(from, to, visit); }
+  // Works like skim(), but may pass the summary of a large string (plain_set.h) in place of its row.
+  virtual void walk_summaries(BytesView from, BytesView to, const Visitor& visit) { skim(from, to, visit); }
   // Something of the key with this prefix expires then, or has to be looked at.
   virtual void note_deadline(BytesView, uint64_t) {}
   // The row has baselines that bear on no total. `which`: see old_baselines().

@@ -99,6 +99,7 @@ struct ScanStep {
 // and no other key may begin with the key of a summarized row. Any thread may call the function.
 using Summarizer = Bytes (*)(BytesView key, BytesView row);
 enum class Detail : unsigned char { rows, summaries };
+using RowKeyTest = bool (*)(BytesView key);
 
 // What is taken now.
 enum class Room : unsigned char {
@@ -189,9 +190,11 @@ class Store {
   virtual bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;
   // Visits the same rows as walk(), in descending order.
   virtual bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) = 0;
-  // Works like walk(), but may pass a row's summary in place of the row.
-  virtual bool walk_summaries(BytesView from, BytesView to, const RowVisitor& visit) {
-    return walk(from, to, visit);
+  // Works like walk(), but may pass no bytes for an unneeded row. With Detail::summaries, it may also pass a
+  // row's summary in place of the row.
+  virtual bool skim(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Detail,
+                    RowKeyTest /*is_unneeded*/) {
+    return walk(from, to, visit, steps);
   }
   virtual Found get_meta(BytesView key, Bytes& value) = 0;
   virtual bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;

@@ -34,7 +34,9 @@ struct WalkFindings {
   // If this is set, it gets the visited rows that come from below the first `unsaved` memtables.
   RowCache::Rows* checkpointed = nullptr;
   size_t unsaved = 0;
-  Detail detail = Detail::rows;  // A walk that visits a summary resets `checkpointed`.
+  // These are the arguments of Store::skim(). A walk that leaves a row unread resets `checkpointed`.
+  Detail detail = Detail::rows;
+  RowKeyTest is_unneeded = nullptr;
 };
 
 // `memtables`: the newest first. `Base` is a cursor over the checkpointed entries: seek(from), valid(),
@@ -117,9 +119,10 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
       if (stop_at(base.key())) return is_sound();
       --steps.left;
       BytesView value;
-      const bool is_summary = findings.detail == Detail::summaries && base.read_summary(value);
-      if (is_summary) findings.checkpointed = nullptr;
-      const Found found = is_summary ? Found::yes : base.read(value);
+      const bool stays_unread = (findings.is_unneeded != nullptr && findings.is_unneeded(base.key())) ||
+                                (findings.detail == Detail::summaries && base.read_summary(value));
+      if (stays_unread) findings.checkpointed = nullptr;
+      const Found found = stays_unread ? Found::yes : base.read(value);
       if (found == Found::damaged) undamaged = false;
       if (found == Found::yes && !visit_from(count, base.key(), value)) return is_sound();
       base.next();

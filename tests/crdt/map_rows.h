@@ -40,6 +40,11 @@ class MapRows : public IndexedRows {
       if (!visit(it->first, it->second)) return;
     }
   }
+  void skim(BytesView from, BytesView to, const Visitor& visit) override {
+    walk(from, to, [&visit](BytesView key, BytesView row) {
+      return visit(key, is_in_journal(key) ? BytesView() : row);
+    });
+  }
   void walk_back(BytesView from, BytesView to, const Visitor& visit) override {
     for (auto it = std::make_reverse_iterator(rows.lower_bound(to)); it != rows.rend() && it->first >= from;
          ++it) {

@@ -27,7 +27,7 @@ bool has_only_lasting_totals(const Replica& replica, const Bytes& prefix) {
     are_lasting = key[prefix.size()] == static_cast<char>(RowTag::total) && read_total_row(row);
     return are_lasting;
   };
-  replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
+  replica.rows().skim(prefix, key_end(prefix), std::cref(visit));
   return are_lasting;
 }
 
@@ -69,7 +69,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
     out.total = {head.dot.counter, total.started, total.sum + amount};
     return true;
   };
-  replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
+  replica.rows().skim(prefix, key_end(prefix), std::cref(visit));
   backoff.note_outcome(plain);
   if (!plain || !fits_64_bits(all)) return std::nullopt;
   sum = static_cast<int64_t>(all);

@@ -74,7 +74,7 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name, Bytes* mem
     if (total && total->live) sum = sum.value_or(0) + total->contribution;
     return plain = total.has_value();
   };
-  replica.rows().walk(prefix, bounds.end(), std::cref(visit));
+  replica.rows().skim(prefix, bounds.end(), std::cref(visit));
   backoff.note_outcome(plain);
   if (!plain || (sum && !fits_64_bits(*sum))) return std::nullopt;
   if (sum) {

@@ -175,7 +175,8 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& s
       note(at, section.key, string, crdt::in_conflict(data_, section.key, string, &has_item_rows), batch))
     out.push_back(string);
   if (has_item_rows || watched) look_at_extents(at, section, batch, out);
-  if (journals || watched) look(crdt::journal_place());
+  const auto is_record = [](const crdt::Part& part) { return part.name.tag == crdt::RowTag::journal; };
+  if (std::ranges::any_of(section.parts, is_record)) look(crdt::journal_place());
   for (const crdt::Part& part : section.parts)
     if (crdt::is_item_with_value(part.name.tag) && part.name.tag != crdt::RowTag::extent) look(part.name);
   if (watched && clears_items(section)) look_at_others(at, section, batch);

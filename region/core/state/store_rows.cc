@@ -65,9 +65,17 @@ void StoreRows::walk_back(BytesView from, BytesView to, const Visitor& visit) {
   });
 }
 
+void StoreRows::skim(BytesView from, BytesView to, const Visitor& visit) {
+  const auto skim_stored = [&](const Visitor& each) {
+    if (!store_.skim(from, to, each, nullptr, storage::Detail::rows, crdt::is_in_journal)) met_damage(from);
+  };
+  pending_.empty() ? skim_stored(visit) : crdt::walk_changed(pending_, from, to, visit, skim_stored);
+}
+
 void StoreRows::walk_summaries(BytesView from, BytesView to, const Visitor& visit) {
-  if (!pending_.empty()) return walk(from, to, visit);
-  if (!store_.walk_summaries(from, to, visit)) met_damage(from);
+  if (!pending_.empty()) return skim(from, to, visit);
+  if (!store_.skim(from, to, visit, nullptr, storage::Detail::summaries, crdt::is_in_journal))
+    met_damage(from);
 }
 
 void StoreRows::write(crdt::PlainRow&& row, storage::Batch& batch) {

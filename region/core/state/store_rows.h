@@ -31,6 +31,7 @@ class StoreRows final : public crdt::IndexedRows {
   void erase(BytesView row_key) override;
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) override;
   void walk_back(BytesView from, BytesView to, const Visitor& visit) override;
+  void skim(BytesView from, BytesView to, const Visitor& visit) override;
   void walk_summaries(BytesView from, BytesView to, const Visitor& visit) override;
   // Works like walk(), but is limited by `steps`. Requires that nothing has changed since the last drain().
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
