@@ -46,6 +46,9 @@ struct DeferredRequest {
 class OverloadWatch {
  public:
   static constexpr Duration kLongWait = Duration::seconds(1), kPeriod = Duration::seconds(2);
+  // Refusals take time from a saturated event loop, so that loop may postpone them until this wait. Their
+  // cost is then bounded, because a connection is refused at most once in this time.
+  static constexpr Duration kOverdue = Duration::millis(1500);
   // Fewer clients are only slowed down, however much each of them sends.
   static constexpr size_t kClientsMin = 64;
 

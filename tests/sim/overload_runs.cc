@@ -106,6 +106,24 @@ void writes_exceed_capacity(uint64_t seed) {
   expect(s.total("elections") == elections, "the load causes an election");
 }
 
+// The link has room, but the event loop needs 16 ms for each write, in which four more writes arrive.
+void writes_saturate_loop(uint64_t seed) {
+  OverloadStage s(seed);
+  s.world.slow_down(s.y, s.x, 2 * OverloadStage::kLinkBytesASecond);
+  for (int i = 0; i < 100; ++i) s.offer(s.next_write());
+  for (int turn = 0; turn < 450; ++turn) {
+    for (int i = 0; i < 4 && turn < 330; ++i) s.offer(s.next_write());
+    s.serve_for(Duration::millis(1));
+    s.world.run_for(Duration::millis(turn < 330 ? 11 : 15));
+  }
+  for (const auto& one : s.offers) {
+    expect(one.is_done || one.is_refused, "a write fails, or waits two seconds after the load");
+    const bool is_at_onset = one.offered - s.offers.front().offered < Duration::seconds(3);
+    expect(one.is_done || *one.ended - one.offered < Duration::millis(is_at_onset ? 2500 : 1800),
+           "BUSY comes late");
+  }
+}
+
 // One connection submits nine seconds of work.
 void bulk_load_is_slowed(uint64_t seed) {
   OverloadStage s(seed);
@@ -219,6 +237,7 @@ void link_is_full_of_replies(uint64_t seed) {
 const std::map<std::string_view, void (*)(uint64_t)>& all_overload_runs() {
   static const std::map<std::string_view, void (*)(uint64_t)> kRuns{
       {"overload: writes", writes_exceed_capacity},
+      {"overload: busy loop", writes_saturate_loop},
       {"overload: bulk load", bulk_load_is_slowed},
       {"overload: failover", writes_meet_failover},
       {"overload: stuck writes", stuck_writes_fill_window},

@@ -153,8 +153,10 @@ void Intake::serve_oldest(Instant now) {
 }
 
 std::optional<DeferredRequest> Intake::take(Instant now) {
-  // While there is room, refusals get only one call in eight, so that they do not displace useful work.
-  if (due_.empty() || work_.prng.below(8) != 0) serve_oldest(now);
+  // While there is room, refusals get one call in eight. Overdue refusals get the other seven instead.
+  const bool is_overdue = !due_.empty() && due_.begin()->first + OverloadWatch::kOverdue <= now &&
+                          !canary("refusal_awaits_idle_loop");
+  if (due_.empty() || (work_.prng.below(8) == 0) == is_overdue) serve_oldest(now);
   if (due_.empty()) return std::nullopt;
   DeferredRequest next = std::move(due_.begin()->second.deferred);
   due_.erase(due_.begin());

@@ -6,8 +6,6 @@
 #include <cstring>
 #include <span>
 
-#include "region/io/os/clock.h"
-
 namespace atolldb::region {
 namespace {
 
@@ -30,17 +28,6 @@ uint32_t take_number(BytesView name, NameField field) {
   uint32_t number = 0;
   std::memcpy(&number, name.data() + field.at, field.bytes);
   return number;
-}
-
-// Returns whether connections have lately joined the queue at less than a third of their earlier rate.
-bool has_load_ended(const std::vector<RespPeer::Name>& queue, const RespPeers& peers, Instant now) {
-  constexpr Duration kRecent = Duration::millis(500);
-  const auto wait_at = [&](size_t index) {
-    const RespPeer* peer = peers.find(queue[index]);
-    return peer != nullptr ? now - peer->ready_since : Duration{};
-  };
-  const auto usual = static_cast<size_t>(std::ssize(queue) * kRecent.ns / std::max(wait_at(0), kRecent).ns);
-  return wait_at(queue.size() - 1 - usual / 3) > kRecent;
 }
 
 }  // namespace
@@ -117,20 +104,16 @@ void RespTurns::begin_round(const RespPeers& peers, Instant now) {
   ready_.erase(ready_.begin(), ready_.begin() + static_cast<ptrdiff_t>(passed));
 }
 
-// This queue grows only if the event loop itself is the bottleneck. Refusing a cheap request costs a quarter
-// as much as serving it, so the refusals get little time while the load lasts.
+// This queue grows only if the event loop itself is the bottleneck.
 void RespTurns::refuse_late(const RespPeers& peers, Instant now,
                             const std::function<bool(RespPeer&)>& refuse) {
   constexpr size_t kLookedAtMax = 256;  // in one iteration of the event loop
-  constexpr Duration kRefusalsFor = Duration::micros(300);
-  if (ready_.empty() || !watch_.refuses(now, OverloadWatch::kLongWait)) return;
-  const bool is_paced = !has_load_ended(ready_, peers, now);
-  const Duration until = monotonic_time() + kRefusalsFor;
   const size_t end = std::min(ready_.size(), passed_ + kLookedAtMax);
   for (size_t i = passed_; i < end; ++i) {
     RespPeer* peer = peers.find(ready_[i]);
     if (peer == nullptr) continue;
-    if (!watch_.refuses(now, now - peer->ready_since) || (is_paced && monotonic_time() >= until)) return;
+    const Duration waited = now - peer->ready_since;
+    if (waited < OverloadWatch::kOverdue || !watch_.refuses(now, waited)) return;
     if (!refuse(*peer)) continue;
     watch_.note_refused();
     ++refused_;
