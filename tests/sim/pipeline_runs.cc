@@ -13,7 +13,8 @@ namespace {
 // A Redis client is connected to the machine `port`, which is y at first.
 class PipelineStage : public ReplicaStage {
  public:
-  PipelineStage(uint64_t seed, bool by_slots) : ReplicaStage(options_with(seed, by_slots)) {
+  PipelineStage(uint64_t seed, bool by_slots, uint32_t nodes = 3)
+      : ReplicaStage(options_with(seed, by_slots, nodes)) {
     node_.placement = world.topology().placement;
     node_.takes_transactions = [] { return true; };
   }
@@ -56,8 +57,9 @@ class PipelineStage : public ReplicaStage {
   uint32_t port = y;
 
  private:
-  static WorldOptions options_with(uint64_t seed, bool by_slots) {
+  static WorldOptions options_with(uint64_t seed, bool by_slots, uint32_t nodes) {
     WorldOptions out = options(seed);
+    out.nodes = nodes;
     out.by_slots = by_slots;
     return out;
   }
@@ -141,6 +143,22 @@ void order_survives_reconnect(uint64_t seed) {
          "a write overtakes an earlier write of its key: " + replies);
 }
 
+// The writes are not guarded, as with N = 1. Their node has no replica, so its first increments are sent back
+// for new request ids. An increment of the held key is sent back only after its wait.
+void waiting_forward_keeps_order(uint64_t seed) {
+  using region::Op;
+  for (const Op op : {Op::set, Op::add}) {
+    PipelineStage s(seed, seed % 2 == 1, 4);
+    for (s.port = 0; s.port == s.x || s.port == s.y || s.port == s.z;) ++s.port;
+    s.hold("job");
+    const auto first = s.start(s.port, s.request(op, "job"));
+    const auto other = s.start(s.port, s.request(Op::add, "other"));
+    const auto last = s.start(s.port, s.request(Op::set, "job", "5"), Duration::seconds(5));
+    expect(s.is_done(first) && s.is_done(other) && s.is_done(last), "the writes do not succeed");
+    expect(s.get(s.x, "job") == "5", "a write overtakes an earlier write that has waited for its key");
+  }
+}
+
 // The woken client sends its move only at the next call of serve().
 void read_follows_woken_move(uint64_t seed) {
   PipelineStage s(seed, true);
@@ -189,6 +207,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_pipelines(
       {"pipeline: large read", bundle_reads_much},
       {"pipeline: refusal", refusal_discards_transaction},
       {"pipeline: reconnect", order_survives_reconnect},
+      {"pipeline: waiting forward", waiting_forward_keeps_order},
       {"pipeline: woken move", read_follows_woken_move},
       {"pipeline: failed job", entry_fails_with_job},
       {"pipeline: failover", bundle_survives_failover}};

@@ -94,7 +94,8 @@ void Coordinator::execute(const Request& request, const ReplyTo& to, Instant dea
 // Requires: this region has all that the request's session has seen, or the session accepts stale data.
 void Coordinator::perform(const Request& request, const ReplyTo& to, Instant deadline) {
   // If an earlier request of the same sender has been sent back meanwhile, this request must not overtake it.
-  if (term_.work.out.refused_forwards().overtakes_after_wait(to))
+  const RefusedForwards& refused = term_.work.out.refused_forwards();
+  if (canary("waiting_forward_sent_back") ? refused.overtakes(to) : refused.overtakes_after_wait(to))
     return term_.replies.reject(to, Errc::unavailable, kWouldOvertake);
   if (info_of(request.op).site == OpSite::coordinator) return Handlers{*this, request, to, deadline}.call();
   if (to.weak && write_without_quorum(request, to, deadline)) return;

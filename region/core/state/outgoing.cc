@@ -198,7 +198,9 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
     replies_.emplace_back(to.client, std::move(response));
     return;
   }
-  if (to.in_order && is_sent_back(response)) refused_forwards_.note(to);
+  const bool is_ignored = canary("late_return_is_overtaken") && refused_forwards_.overtakes(to) &&
+                          !refused_forwards_.overtakes_after_wait(to);
+  if (to.in_order && is_sent_back(response) && !is_ignored) refused_forwards_.note(to);
   encode_forwarded(response, encoded_);
   encode(ForwardReply{to.token, encoded_}, frame_with_room(to.via, kForwardFixedBytes + encoded_.size()));
   if (encoded_.capacity() > kKeptMax) Bytes().swap(encoded_);
