@@ -5,6 +5,7 @@
 
 #include "crdt/encoding/sizes.h"
 #include "region/core/state/large_answers.h"
+#include "region/request/arguments.h"
 #include "tests/region/serving.h"
 #include "tests/region/session.h"
 #include "tests/region/world.h"
@@ -30,8 +31,14 @@ TEST_CASE("large reads: they leave a coordinator a few at a time, in order, all 
   options.memtable_bytes = 64 * kMiB;
   World world(options);
   start(world);
-  const Bytes value(4 * kMiB, 'a');
-  REQUIRE(world.set(world.node(0, 0), "large", value).outcome == Outcome::done);
+  // SETRANGE stores the string in extents, where its zeros take no space.
+  const Bytes value = Bytes(4 * kMiB - 1, '\0') + 'a';
+  region::Request write{.op = Op::set, .key = "large", .value = value};
+  if (GENERATE(false, true)) {
+    write = {.op = Op::setrange, .key = "large", .value = "a"};
+    region::arg::Offset::set(write, std::ssize(value) - 1);
+  }
+  REQUIRE(world.call(world.node(0, 0), std::move(write)).outcome == Outcome::done);
   REQUIRE(world.set(world.node(0, 0), "small", "1").outcome == Outcome::done);
   const NodeNumber coordinator = world.get(world.node(0, 0), "small").coordinator;
   const NodeNumber other = world.node(0, coordinator == world.node(0, 0) ? 1 : 0);

@@ -1,10 +1,23 @@
 #include "region/core/operations/reply_sizes.h"
 
 #include "crdt/base/canary.h"
+#include "crdt/rows/extent_ids.h"
 #include "crdt/types/strings/plain_set.h"
 #include "region/core/state/prefetch.h"
 
 namespace atolldb::region {
+
+namespace {
+// The rows of a string in extents omit its zeros, so a row that records the length counts as that length.
+size_t reply_bytes_of_row(BytesView row_key, BytesView row) {
+  const crdt::RowName name = crdt::name_in(row_key);
+  size_t bytes = row.size();
+  if (name.tag == crdt::RowTag::extent && crdt::slot_in(name.id) < crdt::kFirstExtentSlot)
+    for (const crdt::Row ends = crdt::decode_stored(name, row); const crdt::Live& one : ends.live)
+      bytes = std::max<size_t>(bytes, crdt::Extent::decode(one.value).end);
+  return bytes;
+}
+}  // namespace
 
 std::optional<size_t> measure_key(const NodeState& node, const Partition& partition, KeyView key) {
   constexpr size_t kMeasuredRowsMax = 64;
@@ -14,10 +27,10 @@ std::optional<size_t> measure_key(const NodeState& node, const Partition& partit
   const crdt::KeyBounds bounds(place, key);
   size_t bytes = 0, rows = 0;
   bool is_exact = true;
-  partition.data().rows().walk_summaries(bounds.prefix(), bounds.end(), [&](BytesView, BytesView row) {
+  partition.data().rows().walk_summaries(bounds.prefix(), bounds.end(), [&](BytesView at, BytesView row) {
     is_exact =
         ++rows <= kMeasuredRowsMax && bytes < LargeAnswers::kLargeBytes && !crdt::strings::is_summary(row);
-    bytes += row.size();
+    if (is_exact) bytes += reply_bytes_of_row(at, row);
     return is_exact;
   });
   return is_exact ? std::optional(bytes) : std::nullopt;
