@@ -65,6 +65,12 @@ class OneNode(ClusterTest):
         if cache.run("SET short 1 PX 200; GET short")[1] is not None:
             cache.await_drop("short")
 
+    def test_counted_collections_are_invalidated_by_expiry(self):
+        cache, items = Cache(self.client()), " ".join(map(str, range(200)))
+        cache.run(f"RPUSH list {items}; HSET hash {items}; PEXPIRE list 200; HPEXPIRE hash 200 FIELDS 1 0")
+        found = cache.run("LLEN list; HGET hash 0")
+        cache.await_drop(*(key for key, value in zip(("list", "hash"), found) if value))
+
     def test_a_user_learns_of_no_forbidden_key(self):
         ops, cache = self.client(), Cache(self.client("app"), "BCAST")
         insist(ops, "SET", "secret{1}", 1)

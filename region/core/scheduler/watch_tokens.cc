@@ -6,6 +6,8 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/replica/key_state.h"
+#include "crdt/rows/field_index.h"
 #include "region/core/state/key_observer.h"
 #include "region/request/versioned.h"
 
@@ -21,6 +23,22 @@ uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next) {
   const crdt::Life life = crdt::life_of(data, key);
   // remove_expired() only computes a delta. The delta is discarded, so the key does not change.
   return life.present ? std::min(life.until_ms, crdt::remove_expired(data, key, next).next_ms) : crdt::kNever;
+}
+
+// A cache may be invalidated early, so the counts of a collection can replace the walk over its items.
+uint64_t earliest_possible_expiry(crdt::Replica& data, KeyView name, const Dot& next) {
+  if (!data.dated()) return crdt::kNever;
+  const crdt::Type type = data.type(name);
+  if (type == crdt::Type::none || type == crdt::Type::string) return first_expiry(data, name, next);
+  const crdt::KeyState key(data, name, crdt::KeyState::to_read);
+  uint64_t first_ms = key.deadline();
+  for (const crdt::Collection& one : crdt::kCollections) {
+    if (one.type != type) continue;
+    const auto by_key = data.counts().first_expiry(data, key.prefix(), one.tag);
+    first_ms = std::min(first_ms, by_key ? *by_key : first_expiry(data, name, next));
+  }
+  if (type != crdt::Type::map) return first_ms;
+  return std::min(first_ms, crdt::FieldIndex(data.rows(), key.prefix()).next_after(data.time()).value_or(0));
 }
 
 Bytes watch_token(const Term& term, uint64_t version, uint64_t expires_ms) {
@@ -92,7 +110,7 @@ void answer_poll(Term& term, ReadPath& reads, const Request& request, const Repl
   partition.tell_time();
   const auto expiry_of = [&](KeyView key) {
     const bool is_changing = partition.conditional.waits_for(key) || partition.data().is_half_merged(key);
-    return is_changing ? 0 : first_expiry(partition.data(), key, term.next_dot());
+    return is_changing ? 0 : earliest_possible_expiry(partition.data(), key, term.next_dot());
   };
   const KeyObserver* observer = term.work.key_observer;
   const TrackedKeys::Source source{
