@@ -166,6 +166,12 @@ class CommandRules(SharedClusterTest):
                 break
             self.admin.call("SET", "last", 1)
 
+    def test_conflicts_and_hot_keys_need_all_databases(self):
+        for rules, status in (("+@all -keys", 200), ("+@all -select", 403)):
+            reply = self.user(rules).call("ATOLL.CONFLICTS")
+            self.assertEqual([self.http("GET", "/v1/" + path) for path in ("conflicts", "hot")], [status] * 2)
+            self.assertEqual("NOPERM" in str(reply), status == 403)
+
     def test_no_rule_locks_root_out(self):
         for rules in ("-@all", "+@all"):
             as_root(self.cluster, "access", "add", "default", "--cluster", "--commands", rules)

@@ -137,9 +137,16 @@ Routine one(Conversation& c, const Node& node) {
   c.reply.integer(done.number);
 }
 
+Routine deny_conflicts(Conversation& c) {
+  co_return c.reply.error(Failure(ErrorCode::no_permission,
+                                  "this user has no permissions to run the 'select' command, which "
+                                  "ATOLL.CONFLICTS needs because it covers all databases"));
+}
+
 }  // namespace
 
 Routine conflicts(Conversation& conversation, const Node& node) {
+  if (!may_select(*node.access, conversation.who)) return deny_conflicts(conversation);
   conversation.names_databases = true;  // The conflicts of all databases are listed.
   const auto& words = conversation.words;
   const bool of_one = words.size() > 1 &&

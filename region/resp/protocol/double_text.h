@@ -1,5 +1,5 @@
 #pragma once
-// Formats the doubles of replies, and the numbers that scripts pass to commands.
+// Formats the doubles of replies.
 
 #include "crdt/base/bytes.h"
 
