@@ -94,6 +94,7 @@ resp_lib = static_library('resp',
   'transactions/transaction_replies.cc',
   'waits/commands_wait.cc',
   'waits/held_replies.cc',
+  'connection/pipeline_restarts.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [request_dep, services_dep, rdb_dep, json_dep, openssl_dep])

@@ -135,6 +135,23 @@ TEST_CASE("large keys: a delete is too large for a transaction, it keeps its pla
   CHECK(world.run("HKEYS k") == resp::encode({"late"}));
 }
 
+TEST_CASE("large keys: the keys of a DEL exceed one update, they go before the pipeline continues",
+          "[region]") {
+  LargeWorld world(1, true);
+  world.run(GENERATE("SELECT 0", "SELECT 1"));
+  const bool is_bundled = GENERATE(false, true);
+  world.fill("{k}a", "1, 1500", "HINCRBY", "i, i");
+  world.run("SET {k}b 7");
+  const LoweredLimit lowered(SizeLimit::draft_rows, 100);
+  CHECK_THAT(world.exec(world.client, {{"DEL", "{k}b", "{k}a"}}),
+             Catch::Contains("2200000 counters") && Catch::Contains("'{k}a' outside a transaction"));
+  if (is_bundled) world.client.send({"INCR", "{k}b"});
+  world.client.send({"DEL", "{k}a", "{k}absent", "{k}a", "{k}b"});
+  CHECK(world.run("INCR {k}b") == Bytes(is_bundled ? ":8\r\n" : "") + ":2\r\n:1\r\n");
+  CHECK(world.run("EXISTS {k}a") == ":0\r\n");
+  CHECK(world.run("GET {k}b") == "$1\r\n1\r\n");
+}
+
 TEST_CASE("large keys: a delete outlasts the timeout of its request, it still ends", "[region]") {
   LargeWorld world(1, true);
   world.fill("k", "1, 1500", "HINCRBY", "i, i");

@@ -231,6 +231,8 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     // The sender repeats a refused bundle in halves (rule 50), so the move can run between its commands.
     if (arg::IsBundle::of(transaction) && draft_.has_overtaken_move())
       return {Errc::refused, "a blocked move has to run between these commands; send them separately"};
+    // A removal has no size limit once it is alone.
+    if (removal_ && arg::IsBundle::of(transaction)) return crdt::needs_portions();
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
     if (const Status fits = check_size(draft_.latest_key()); !fits) return fits.error();
     steps_ += kStepsOfRequest + commands_->take_steps() +
@@ -253,7 +255,8 @@ Status Batch::check_size(KeyView key) const {
   if (cleared_rows_ > rows_max)
     return {Errc::too_large, "the transaction deletes more than " + std::to_string(LargeUpdates::kRowsMax) +
                                  " counters, and nothing was done; send DEL for the key '" +
-                                 printable_name(key.bytes()) + "' alone"};
+                                 printable_name(key.bytes()) +
+                                 "' outside a transaction and without an Idempotency-Key"};
   if (draft_.rows_changed() > rows_max + cleared_rows_)
     return refuse("changes", LargeUpdates::kRowsMax, " members or fields");
   return ok();
@@ -291,9 +294,7 @@ Status Batch::perform(const Request& request, uint64_t& steps_left) {
 
 size_t Batch::removal_limit() const { return std::max(draft_.origin().packed_from, kRemovedAtOnceMin); }
 
-// The sender repeats a refused bundle in halves (rule 50). Once the write is alone, it has no size limit.
 Status Batch::begin_removal(const Request& write) {
-  if (commands_->is_independent()) return crdt::needs_portions();
   removal_ = std::make_unique<LargeRemoval>(write);
   return ok();
 }

@@ -258,7 +258,7 @@ void Pipeline::take_asked(uint32_t slot, std::vector<Asked>& asked) {
   Conversation& conversation = *run.conversation();
   region::Allowance* limits = session_.seat.limits();
   const Command& command = all_commands()[slots_[slot - first_slot_].command];
-  const bool is_ordered = !execution_ && !looks_at_all_keys(command);
+  const bool is_ordered = !execution_ && !looks_at_all_keys(command) && !split_.contains(slot);
   std::vector<Conversation::Asked> all = run.next_requests();
   for (Conversation::Asked& one : all) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
@@ -300,6 +300,8 @@ void Pipeline::prepare(Request& request) const {
 }
 
 void Pipeline::answer(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked) {
+  if (response.code == Errc::too_large || !split_.empty())
+    if (try_answer_split(slot, number, response, asked)) return;
   std::vector<RequestOrder::Answer> others;
   if (const std::optional<uint32_t> part = order_.finish(number, response, others))
     deliver(slot, *part, std::move(response), asked);
@@ -561,39 +563,6 @@ void Pipeline::end_transaction() {
     replies_.recount();
   }
   if (!last_error_.empty() && !has_hung_up_) reply_error(std::exchange(last_error_, {}));
-}
-
-// Tries to run the command as a transaction of its own. Returns false if it has to run as its ordinary
-// coroutine instead. Otherwise it has become `lone_`, or a refusal has been written to `error`.
-bool Pipeline::try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error) {
-  if (!node_.takes_transactions() || prefers_availability(command, words, session_, node_) ||
-      Transaction::bytes_of(words) > Transaction::kBytesMax)
-    return false;
-  auto transaction = std::make_shared<Transaction>(*node_.room);
-  if (!transaction->queue(command, words).has_value()) {
-    lone_ = std::make_unique<Execution>(std::move(transaction), session_, node_, random_);
-    timer_.begin_transaction(command, words, session_);
-  } else {
-    if (command.has(Command::kWrite)) note_refused_write(command, Errc::busy);
-    node_.statistics->go_on(command.number);
-    writer(error, session_.protocol).error(Failure(ErrorCode::busy, kNoRoomForCommands));
-  }
-  return true;
-}
-
-// Restarts the slot's command as a transaction if needed, and then returns true so that its coroutine is
-// dropped. Only a command that blocks later commands (`barrier_`) can restart, since none of those has begun.
-bool Pipeline::try_restart(Slot& slot) {
-  Conversation& conversation = *slot.run.conversation();
-  const bool is_asked = conversation.writes_portions && !execution_;
-  if (!conversation.is_past_first_question() || barrier_ != &conversation) return false;
-  if (!std::exchange(conversation.may_restart, false) && !is_asked) return false;
-  const Command& command = all_commands()[slot.command];
-  const std::vector<BytesView> words(conversation.words.begin(), conversation.words.end());
-  if (!is_asked && !restarts_as_transaction(command, words)) return false;
-  if (!try_make_lone(command, words, conversation.output)) return false;
-  timer_.hand_to_transaction(slot.ticket);
-  return true;
 }
 
 }  // namespace atolldb::resp

@@ -4,6 +4,7 @@
 // While a transaction runs, every slot is one of its steps.
 
 #include <deque>
+#include <map>
 #include <memory>
 #include <vector>
 
@@ -85,6 +86,7 @@ class Pipeline {
   bool has_work() const { return has_commands() || !replies_.held.empty(); }
   bool is_half_done() const {
     return is_in_transaction() || read_ahead_.is_waiting() || (barrier_ != nullptr && barrier_writes_) ||
+           !split_.empty() ||
            (replies_.held.is_active() &&
             (!replies_.held.empty() || (!slots_.empty() && barrier_ == nullptr)));
   }
@@ -164,6 +166,8 @@ class Pipeline {
   void end_transaction();
   bool try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error);
   bool try_restart(Slot& slot);
+  [[gnu::cold]] bool try_answer_split(uint32_t slot, uint32_t number, const Response& response,
+                                      std::vector<Asked>& asked);
   void renew_holds(std::vector<Asked>& asked);
   void take_turn(std::vector<Asked>& asked);
   bool fits(const Slot& slot, const region::Response& response) const;
@@ -189,6 +193,8 @@ class Pipeline {
   Bytes last_error_;                 // This error follows the execution's reply.
   PostponedReads postponed_;
   RequestOrder order_;
+  // This maps the slot of each DEL that goes on key by key to the number of its refused request.
+  std::map<uint32_t, uint32_t> split_;
   ReadAhead read_ahead_{node_};
   FailedWrites failed_;
   std::unique_ptr<Redirects> redirects_;  // This is set at the cluster port.

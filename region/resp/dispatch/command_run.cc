@@ -45,7 +45,9 @@ void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
   c.counts_lookups = command.has(Command::kReadOnly);
   c.is_buffered = site == RunsOn::locked_keys;
   if (site != RunsOn::coordinator) return c.run(command.routine(c, node));
-  c.run(c.session->write_checks.empty() ? run_at_coordinator(c, node) : run_checked(c, node));
+  if (!c.session->write_checks.empty()) return c.run(run_checked(c, node));
+  c.may_split = command.has(Command::kEachKey) && command.has(Command::kClears) && node.has_format_15();
+  c.run(run_at_coordinator(c, node));
 }
 
 std::vector<Conversation::Asked> CommandRun::next_requests() {

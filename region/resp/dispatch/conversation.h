@@ -101,6 +101,7 @@ class Conversation {
   bool names_databases = false;
   bool asks_again = false;        // Later commands have to wait, despite Command::kOneStep.
   bool may_restart = false;       // The driver may restart the command at its second round (lone_command.h).
+  bool may_split = false;         // The command deletes its keys one by one if they exceed one update.
   bool is_in_group = false;       // The command runs at a coordinator, as part of a transaction.
   bool is_scripts_reply = false;  // A script wrote the reply, so even an error means that the command ran.
   region::Who who;                // the command's user, or the node itself if it acts on the user's behalf

@@ -85,10 +85,25 @@ void write_last_reply(Conversation& c, Response&& response) {
   c.output.append(std::move(reply));
 }
 
+bool splits_after(const Conversation& c, const Response& response) {
+  return c.may_split && response.outcome == region::Outcome::rejected && response.code == Errc::too_large;
+}
+
+// The delete of a single key has no size limit (rule 90).
 Routine run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
   Response response = co_await c.ask_replies(call);
-  write_last_reply(c, std::move(response));
+  if (!splits_after(c, response)) co_return write_last_reply(c, std::move(response));
+  int64_t deleted = 0;
+  for (size_t at = 1; at < c.words.size(); ++at) {
+    response = co_await c.ask(request_of(Op::del, c.words[at]));
+    if (response.outcome != region::Outcome::done && deleted > 0)
+      response = region::uncertain(response.code, "done for the first " + std::to_string(at - 1) +
+                                                      " keys, and the next has failed: " + response.message);
+    if (c.failed(response)) co_return;
+    deleted += response.number;
+  }
+  c.reply.integer(deleted);
 }
 
 Routine run_checked(Conversation& c, const Node& node) {

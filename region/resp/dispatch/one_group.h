@@ -23,6 +23,8 @@ bool spans_one_group(const Command& command, std::span<const BytesView> words, u
 GroupCall call_of_command(const Conversation& c, const Node& node);
 // Passes on the last reply of such a transaction, or its failure.
 void write_last_reply(Conversation& c, Response&& response);
+// Returns whether run_at_coordinator() goes on key by key after this response to its transaction.
+bool splits_after(const Conversation& c, const Response& response);
 Routine run_at_coordinator(Conversation& c, const Node& node);
 // Runs the command with its session's write checks (rule 58), or refuses the command.
 Routine run_checked(Conversation& c, const Node& node);
