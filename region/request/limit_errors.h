@@ -11,4 +11,9 @@ namespace atolldb::region {
   message += " (key '" + printable_name(key) + "')";
 }
 
+[[gnu::cold]] inline std::string with_key_named(std::string message, BytesView key) {
+  name_key_in(message, key);
+  return message;
+}
+
 }  // namespace atolldb::region

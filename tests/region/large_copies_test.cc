@@ -114,6 +114,29 @@ TEST_CASE("large copies: a result needs portions, it is stored whole or refused 
   CHECK((world.call({"DUMP", "copy"}) == world.call({"DUMP", "source"})));
 }
 
+TEST_CASE("large copies: the sizes of the sources exceed the limit, the sources are not read", "[region]") {
+  CopyWorld world(1);
+  world.fill("'SADD', k, i", 4'200);
+  REQUIRE(world.call({"ZUNIONSTORE", "sorted", "1", "source"}) == ":4200\r\n");
+  world.call({"SADD", "one", "1"});
+  const LoweredLimit items(SizeLimit::stored_members, 4'199);
+  for (const Words& words : Commands{{"SUNIONSTORE", "copy", "one", "source"},
+                                     {"SDIFFSTORE", "copy", "source", "absent"},
+                                     {"SINTERSTORE", "copy", "source"},
+                                     {"ZUNIONSTORE", "copy", "2", "one", "sorted"},
+                                     {"ZRANGESTORE", "copy", "sorted", "0", "-1"},
+                                     {"SORT", "source", "STORE", "copy"}}) {
+    INFO(words.front());
+    const LoweredLimit bytes(SizeLimit::read_bytes, 15'000);  // A whole source has 15,693 bytes.
+    CHECK_THAT(world.call(words), Catch::Contains("key 'copy' exceeds the 2200000 items"));
+  }
+  CHECK(world.call({"SDIFFSTORE", "copy", "source", "one"}) == ":4199\r\n");
+  CHECK(world.call({"SINTERSTORE", "copy", "source", "one"}) == ":1\r\n");
+  CHECK(world.call({"ZRANGESTORE", "copy", "sorted", "0", "1", "BYSCORE", "LIMIT", "1", "-1"}) ==
+        ":4199\r\n");
+  CHECK(world.call({"SORT", "source", "LIMIT", "0", "9", "STORE", "copy"}) == ":9\r\n");
+}
+
 TEST_CASE("packed items: a byte of a block changes, the update is refused", "[region]") {
   const Dot dot{{NodeNumber{1}, 1, 7}, 1}, provisional{dot.actor, 99};
   crdt::Delta delta{.key = "k", .contexts = {crdt::DotSet()}};

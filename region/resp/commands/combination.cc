@@ -13,6 +13,7 @@ namespace atolldb::resp {
 namespace {
 
 constexpr int64_t kLimitedPageMin = 32, kWindowGrowth = 4;
+constexpr size_t kUnmeasuredMembersMax = 2'000;  // A smaller result is not worth a round of requests.
 constexpr auto kWholeSourceMax = static_cast<int64_t>(region::kRangePageMembers);
 
 double zero_if_nan(double score) { return std::isnan(score) ? 0 : score; }
@@ -110,6 +111,7 @@ bool Combination::take(std::vector<Response>&& responses) {
   }
   add_candidates();
   if (!is_adding_) advance();
+  needs_sizes_ = c_.stores_result && !has_sizes_ && result_.size() > kUnmeasuredMembersMax;
   if (result_bytes_ <= limit_of(SizeLimit::combined_bytes, c_.read_bytes_max())) return true;
   c_.reply.error(Failure(ErrorCode::too_large,
                          "the members of the result have more than " + std::to_string(c_.read_bytes_max()) +
@@ -121,12 +123,16 @@ bool Combination::take_sizes(const std::vector<Response>& sizes) {
   bool asks_again = false;
   for (size_t i = 0; i < sizes.size(); ++i) {
     query_.sources[i].size = sizes[i].number;
-    if (switch_to_set(query_.sources[i], sizes[i]))
+    if (result_.empty() && switch_to_set(query_.sources[i], sizes[i]))
       asks_again = true;
     else if (c_.failed(sizes[i]))
       return false;
   }
   if (asks_again) return true;
+  needs_sizes_ = false;
+  has_sizes_ = true;
+  if (c_.stores_result && !check_result_size()) return false;
+  if (!result_.empty()) return true;  // The reads have begun without a plan.
   plan();
   gathers_ = !c_.is_in_group && filters_end_ > 1 && query_.sources.front().size <= kWholeSourceMax &&
              std::ranges::any_of(std::span(query_.sources).first(filters_end_), &Source::may_be_sorted);
@@ -134,9 +140,20 @@ bool Combination::take_sizes(const std::vector<Response>& sizes) {
   return true;
 }
 
+// Returns false after refusing a result that has too many members however the sources overlap.
+bool Combination::check_result_size() {
+  const Source& first = query_.sources.front();
+  int64_t least = first.size;
+  for (const Source& source : std::span(query_.sources).subspan(1)) {
+    if (query_.how == SetOperation::all) least = std::max(least, source.size);
+    if (query_.how == SetOperation::difference) least -= std::min(least, source.size);
+    if (query_.how == SetOperation::intersection && source.key != first.key) least = 0;
+  }
+  return !refuse_items(c_, c_.words[1], static_cast<size_t>(least));
+}
+
 // Redis takes the smaller sources first, and the last digits of a sum depend on that order.
 void Combination::plan() {
-  needs_sizes_ = false;
   std::vector<Source>& sources = query_.sources;
   if (query_.how == SetOperation::difference) {
     const auto is_larger = [&](const Source& source) { return source.size > sources.front().size; };

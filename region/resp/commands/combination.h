@@ -51,6 +51,7 @@ class Combination {
 
  private:
   bool take_sizes(const std::vector<Response>& sizes);
+  bool check_result_size();
   void plan();
   Op first_read_of(const Source& source) const;
   void take_page(Response& page);
@@ -65,7 +66,7 @@ class Combination {
 
   Conversation& c_;
   Query query_;
-  bool needs_sizes_;
+  bool needs_sizes_, has_sizes_ = false;
   // These are indexes of sources: the filters lie in [1, filters_end_), and `filter_` is 0 between pages.
   size_t read_ = 0, filter_ = 0, filters_end_ = 1;
   std::optional<ItemPages> pages_;

@@ -97,6 +97,7 @@ class Hits {
     return search_.destination ? Conversation::kStoredBytesMax : Conversation::kAnswerBytesMax;
   }
   size_t size() const { return hits_.size(); }
+  size_t bytes() const { return bytes_; }
   bool is_too_large() const {
     return hits_.size() > limit_of(SizeLimit::search_results, members_max()) || bytes_ > bytes_max();
   }
@@ -182,13 +183,16 @@ Routine run_search(Conversation& c, Result<Search> parsed) {
     search.area.centre = *point;
   }
   Hits hits(search);
+  c.stores_result = search.destination.has_value();
   const std::vector<ScoreRange> ranges = search.area.cover();
   for (size_t range = 0, skipped = 0; range < ranges.size() && !hits.is_complete();) {
     Response page = co_await c.ask(page_of(search.key, ranges[range], skipped));
     if (c.failed(page)) co_return;
     const size_t members = page.values.size() / 2;
     c.steps += members * kStepsOfCandidate;
+    if (c.stores_result) c.release(hits.bytes(), hits.size());
     hits.add_page(page.values);
+    if (c.stores_result) c.keep(hits.bytes(), hits.size());
     if (hits.is_too_large())
       co_return c.reply.error(
           Failure(ErrorCode::too_large, "the search finds more than " + std::to_string(hits.members_max()) +

@@ -140,6 +140,13 @@ ItemPages take_sorted_range(const Conversation& c, Op read, SortOptions& options
   return pages;
 }
 
+// Returns true after refusing a command whose source has too many elements, however short they are.
+bool refuse_large_sort(Conversation& c, const SortOptions& options, int64_t offset, int64_t elements) {
+  const size_t taken = items_within(elements, offset, options.count);
+  return (options.destination && refuse_items(c, *options.destination, taken * options.gets.size())) ||
+         c.refuse_to_keep(options.keeps_order ? taken : static_cast<size_t>(elements), c.words[1]);
+}
+
 // A key of another type counts as absent.
 bool lookup_failed(Conversation& c, const Response& found) {
   c.keep(found.value.size(), 1);
@@ -166,11 +173,17 @@ Routine sort_elements(Conversation& c, const Node& node) {
   // A set has no order of its own.
   if (read == Op::smembers && std::exchange(options.keeps_order, false)) options.is_alpha = true;
   SortedElements sorted(options);
+  const int64_t offset = options.offset;
   for (ItemPages pages = take_sorted_range(c, read, options); !pages.has_ended();) {
     Response page = co_await c.ask(pages.next());
     if (c.failed(page)) co_return;
     pages.advance(page);
     c.keep(bytes_of_values(page), page.values.size() / (read == Op::zrange ? 2 : 1));
+    if (sorted.empty() && !pages.has_ended()) {
+      const Op count = read == Op::smembers ? Op::scard : read == Op::zrange ? Op::zcard : Op::llen;
+      const Response all = co_await c.ask(request_of(count, c.words[1]));
+      if (c.failed(all) || refuse_large_sort(c, options, offset, all.number)) co_return;
+    }
     c.steps += page.values.size() * kStepsOfSortedElement;
     for (size_t at = 0; at < page.values.size(); at += read == Op::zrange ? 2 : 1) {
       if (at > 0 && at % (2 * kElementsAtOnce) == 0) co_await c.ask(cheap_read_of(c.words[1]));

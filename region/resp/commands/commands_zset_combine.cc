@@ -122,6 +122,10 @@ Routine zcombine(Conversation& c, const Node&) {
   return combine_sorted_sets(c, how, to);
 }
 
+Request count_of_range(const Request& range) {
+  return {.op = Op::zcount, .key = range.key, .args = {range.args.begin(), range.args.begin() + 3}};
+}
+
 Routine zrangestore(Conversation& c, const Node&) {
   const RangeForm form{.takes_with_scores = false};
   std::optional<RangeQuery> query = parse_range_query(c.words.from(2), form, c.reply);
@@ -134,6 +138,11 @@ Routine zrangestore(Conversation& c, const Node&) {
     Response page = co_await c.ask(std::move(next));
     if (c.failed(page)) co_return;
     c.keep(bytes_of_values(page), page.values.size() / 2);
+    if (range.empty() && !page.value.empty()) {
+      const Response all = co_await c.ask(count_of_range(query->request));
+      if (c.failed(all) || refuse_items(c, c.words[1], items_within(all.number, query->offset, query->count)))
+        co_return;
+    }
     for (size_t i = 0; i + 1 < page.values.size(); i += 2)
       range.emplace_back(std::move(page.values[i]), std::move(page.values[i + 1]));
     query->request.value = std::move(page.value);

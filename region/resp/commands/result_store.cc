@@ -1,5 +1,6 @@
 #include "region/resp/commands/result_store.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "crdt/base/printable.h"
@@ -25,6 +26,17 @@ std::optional<Failure> KeySize::fault(BytesView key) const {
                      " that one command can write, and nothing was done; write it in parts");
 }
 
+bool refuse_items(Conversation& c, BytesView key, size_t items) {
+  const std::optional<Failure> fault = KeySize{.items = items}.fault(key);
+  if (fault) c.reply.error(*fault);
+  return fault.has_value();
+}
+
+size_t items_within(int64_t items, int64_t offset, int64_t count) {
+  items -= std::clamp<int64_t>(offset, 0, items);
+  return static_cast<size_t>(count < 0 ? items : std::min(items, count));
+}
+
 // A single request can spare the expired members of a source (Batch::perform()), and is cheap for a set.
 ResultStore::ResultStore(Conversation& c, Op replace, BytesView key, bool is_source, size_t members)
     : c_(c),
@@ -33,8 +45,8 @@ ResultStore::ResultStore(Conversation& c, Op replace, BytesView key, bool is_sou
       add_(replace == Op::zreplace ? Op::zadd : Op::sadd),
       next_(request_of(replace, key)) {
   region::arg::OntoSource::set(next_, is_source);
-  if (const std::optional<Failure> fault = KeySize{.items = members}.fault(key)) {
-    refuse(*fault);
+  if (refuse_items(c, key, members)) {
+    has_replied_ = true;
     return;
   }
   const bool has_draft = c.is_in_group || c.is_buffered;

@@ -24,6 +24,11 @@ struct KeySize {
   std::optional<Failure> fault(BytesView key) const;
 };
 
+// Replies with the refusal, and returns true, if one update cannot write so many items to the key.
+bool refuse_items(Conversation& c, BytesView key, size_t items);
+// Returns how many of `items` remain after the arguments of LIMIT. A negative count keeps all items.
+size_t items_within(int64_t items, int64_t offset, int64_t count);
+
 // Returns a request that only lets a script or transaction pause.
 inline Request cheap_read_of(BytesView key) {
   return {.op = Op::sismember, .key = Key(key), .args = {Bytes()}};

@@ -128,8 +128,11 @@ std::optional<RangeQuery> parse_range_query(const Words<Bytes>& words, RangeForm
   if (const char* error =
           add_range(query.request, kind, words[high_first ? 2 : 1], words[high_first ? 1 : 2]))
     return refuse(error);
-  if (!by_rank)
+  if (!by_rank) {
     query.request.args.insert(query.request.args.end(), {std::to_string(offset), std::to_string(count)});
+    query.offset = offset;
+    query.count = count;
+  }
   region::arg::Descending::set(query.request, form.descending);
   query.is_short = by_rank ? are_close(words[1], words[2]) : count >= 0 && count <= kShortRange;
   region::arg::InOnePage::set(query.request, query.is_short);

@@ -28,7 +28,8 @@ const char* add_range(region::Request& request, const char* kind, BytesView low,
 struct RangeQuery {
   region::Request request;  // of Op::zrange
   bool with_scores = false;
-  bool is_short = false;  // One page certainly holds the reply.
+  bool is_short = false;           // One page certainly holds the reply.
+  int64_t offset = 0, count = -1;  // These are the arguments of a LIMIT that has an effect.
 };
 struct RangeForm {
   const char* kind = nullptr;  // nullptr: BYSCORE and BYLEX choose it, and REV chooses the direction

@@ -107,16 +107,24 @@ void Conversation::remove_left_out(const region::Request& request, region::Respo
   }
 }
 
+std::string Conversation::why_too_large() const {
+  return "the values that this command reads are larger than " + std::to_string(read_bytes_max() >> 20) +
+         " MiB together, or too many for " + std::to_string(held_bytes_max() >> 20) +
+         " MiB of memory; read fewer at once";
+}
+
+bool Conversation::refuse_to_keep(size_t values, BytesView key) {
+  if (values <= held_bytes_max() / kApartBytes) return false;
+  reply.error(Failure(ErrorCode::too_large, region::with_key_named(why_too_large(), key)));
+  return true;
+}
+
 void Conversation::bound(const region::Request& request, region::Response& response) {
   const size_t bytes = bytes_of_values(response), held = bytes + response.values.size() * kApartBytes;
   answer_bytes_ += bytes;
-  const size_t held_max = stores_result ? kStoredHeldBytesMax : kHeldBytesMax;
   if (answer_bytes_ > limit_of(SizeLimit::read_bytes, read_bytes_max()) ||
-      hold_.bytes() - command_bytes_ + held > held_max) {
-    response = region::rejected(
-        Errc::too_large, "the values that this command reads are larger than " +
-                             std::to_string(read_bytes_max() >> 20) + " MiB together, or too many for " +
-                             std::to_string(held_max >> 20) + " MiB of memory; read fewer at once");
+      hold_.bytes() - command_bytes_ + held > held_bytes_max()) {
+    response = region::rejected(Errc::too_large, why_too_large());
     size_error_lacks_key_ = kept_ == 0 || request.key.bytes().empty();
     if (!size_error_lacks_key_) region::name_key_in(response.message, request.key.bytes());
   } else if (!hold_.grow(held)) {

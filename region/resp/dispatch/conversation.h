@@ -184,6 +184,8 @@ class Conversation {
   void keep(size_t bytes, size_t values);
   // Undoes keep() for values that the command has dropped.
   void release(size_t bytes, size_t values);
+  // Replies with the refusal, and returns true, if so many values of the key exceed the limit on memory.
+  bool refuse_to_keep(size_t values, BytesView key);
   size_t read_bytes_max() const { return stores_result ? kStoredBytesMax : kAnswerBytesMax; }
   // The reply will not depend on the responses so far, so the next round of requests counts as the first.
   void disregard_answers() { questions_ = 0; }
@@ -221,6 +223,8 @@ class Conversation {
   bool ask_next_page(Response& page);
   // Replaces a response with an error if it exceeds the memory limits.
   void bound(const region::Request& request, region::Response& response);
+  size_t held_bytes_max() const { return stores_result ? kStoredHeldBytesMax : kHeldBytesMax; }
+  std::string why_too_large() const;
   void remove_left_out(const region::Request& request, region::Response& page) const;
 
   std::optional<Routine> routine_;
