@@ -125,7 +125,7 @@ void check_command(FilledWorld& world, const Row& row, const Bytes& command, boo
 
 }  // namespace
 
-TEST_CASE("limits: a read exceeds a size limit, its error names a key", "[region]") {
+TEST_CASE("limits: a command exceeds a size limit, its error names a key", "[region]") {
   FilledWorld world(1);
   const auto error_of = [&](SizeLimit limit, const Bytes& command) {
     const LoweredLimit lowered(limit, 1);
@@ -133,6 +133,10 @@ TEST_CASE("limits: a read exceeds a size limit, its error names a key", "[region
   };
   CHECK_THAT(error_of(SizeLimit::read_bytes, "MGET text new"), Catch::Contains("(key 'text')"));
   CHECK_THAT(error_of(SizeLimit::combined_bytes, "SINTER set set"), Catch::Contains("(key 'set')"));
+  CHECK_THAT(error_of(SizeLimit::taken_items, "SPOP set 9999"), Catch::Contains("(key 'set')"));
+  CHECK_THAT(error_of(SizeLimit::value_bytes, "SETBIT text 99 1"), Catch::Contains("(key 'text')"));
+  CHECK_THAT(error_of(SizeLimit::transaction_reply_bytes, "GET text"), Catch::Contains("(key 'text')"));
+  CHECK_THAT(error_of(SizeLimit::draft_keys, "SET a 1; SET b 2"), Catch::Contains("(key 'a')"));
   CHECK_THAT(error_of(SizeLimit::lcs_words, "LCS text text"), Catch::Contains("(keys 'text' and 'text')"));
 }
 

@@ -7,6 +7,7 @@
 #include "crdt/base/reply_records.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/types/strings/strings.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/write_checks.h"
@@ -142,8 +143,10 @@ class CheckedWrite final : public TransactionCommands {
   // A request without effect gets a record, too. Otherwise a delayed copy of it could take effect later.
   void write_record(Bytes&& reply) {
     if (reply.size() > kCheckedReplyBytesMax)
-      return fail({Errc::too_large, "the reply has more than " + std::to_string(kCheckedReplyBytesMax >> 20) +
-                                        " MiB, and nothing was done; take less at once"});
+      return fail({Errc::too_large,
+                   with_key_named("the reply has more than " + std::to_string(kCheckedReplyBytesMax >> 20) +
+                                      " MiB, and nothing was done; take less at once",
+                                  key_.bytes())});
     reply_ = std::move(reply);
     step_ = Step::done;
     if (checks_.record_id.empty() || checks_.kept_ms == 0) return;

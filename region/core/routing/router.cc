@@ -11,6 +11,7 @@
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
 #include "region/core/state/value_share.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_own_keys.h"
@@ -92,10 +93,11 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request, s
     return refuse(Errc::invalid, kNoInterpreter);
   const bool pairs = info.args.in_pairs;
   if (request.args.size() > kElementsMax * (pairs ? 2 : 1) && !reads && !info.args.unlimited)
-    return refuse(Errc::too_large, "found " + std::to_string(request.args.size() / (pairs ? 2 : 1)) +
-                                       (pairs ? " fields" : " members") + ", expected at most " +
-                                       std::to_string(kElementsMax) +
-                                       " in one request: send them in several");
+    return refuse(Errc::too_large,
+                  with_key_named("found " + std::to_string(request.args.size() / (pairs ? 2 : 1)) +
+                                     (pairs ? " fields" : " members") + ", expected at most " +
+                                     std::to_string(kElementsMax) + " in one request: send them in several",
+                                 request.key.bytes()));
   for (const SeenIn& seen : request.seen)
     if (raw(seen.region) >= node_.topology.regions.size())
       return refuse(Errc::invalid, "the session names region number " + std::to_string(raw(seen.region)) +

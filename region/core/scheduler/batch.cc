@@ -14,6 +14,7 @@
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/write_effects.h"
 
@@ -52,9 +53,11 @@ size_t weight_of(const Request& write, const crdt::Mutation& mutation) {
 }
 }  // namespace
 
-Error too_many_keys() {
-  return {Errc::too_large, "the transaction uses more than " + std::to_string(kDraftKeysMax) +
-                               " keys of one group, and nothing was done to them; send smaller transactions"};
+Error too_many_keys(KeyView key) {
+  return {Errc::too_large,
+          with_key_named("the transaction uses more than " + std::to_string(kDraftKeysMax) +
+                             " keys of one group, and nothing was done to them; send smaller transactions",
+                         key.bytes())};
 }
 
 bool Batch::is_long() const { return metered_rows_ >= kRowsOfLongTransaction; }
@@ -227,7 +230,8 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (draft_.is_blocked()) return Progress::blocked;
     if (script_) return Progress::paused;
     if (may_return_destroyed(effects_) && arg::RefusesPops::of(transaction)) return refusal_of_pop();
-    if (draft_.further_keys() >= limit_of(SizeLimit::draft_keys, kDraftKeysMax)) return too_many_keys();
+    if (draft_.further_keys() >= limit_of(SizeLimit::draft_keys, kDraftKeysMax))
+      return too_many_keys(transaction.key);
     // The sender repeats a refused bundle in halves (rule 50), so the move can run between its commands.
     if (arg::IsBundle::of(transaction) && draft_.has_overtaken_move())
       return {Errc::refused, "a blocked move has to run between these commands; send them separately"};

@@ -19,7 +19,7 @@
 
 namespace atolldb::region {
 
-Error too_many_keys();
+Error too_many_keys(KeyView key);
 
 class Batch final : KeyDraft::Meter {
  public:

@@ -13,6 +13,7 @@
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/request/limit_errors.h"
 
 namespace atolldb::region {
 
@@ -161,6 +162,7 @@ Response KeyDraft::perform_on_buffer(const Request& request) {
   const size_t paid_rows = changes > 0 ? buffer_->value.size() / kBytesOfBufferRow : 0;
   const bool is_expire = request.op == Op::expire;
   Response response = is_expire ? buffer_->expire(request, stamp()) : buffer_->perform(request);
+  if (response.code == Errc::too_large) name_key_in(response.message, request.key.bytes());
   const size_t all_rows = buffer_->value.size() / kBytesOfBufferRow;
   // An operation without a result for each field may have scanned the whole string.
   const bool scans = response.values.empty() && !is_expire && request.op != Op::getrange;

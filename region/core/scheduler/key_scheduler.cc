@@ -310,7 +310,7 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
       return {Errc::unavailable, kWouldOvertake};
     if (uses_group(request) && bytes_of(request) > kDraftKeysMax &&
         declared_keys_of(request).size() > kDraftKeysMax)
-      return too_many_keys();
+      return too_many_keys(request.key);
     if (Status may_begin = check_holds(first); !may_begin) return may_begin;
   }
   term_.raise_to_seen(request);

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "crdt/replica/conflicts.h"
+#include "region/request/limit_errors.h"
 
 namespace atolldb::region {
 
@@ -50,9 +51,11 @@ Status check_value_share(const NodeState& node, const crdt::Replica& data, const
                     regions = std::to_string(writing_regions(node));
   node.note(LogLevel::warn, "a value exceeds the region's share of a key bytes=" + bytes +
                                 " at_most=" + limit + " regions=" + regions);
-  return {Errc::too_large, "the write leaves " + bytes + " bytes in one key or field; with " + regions +
-                               " regions, which may all write it concurrently, at most " + limit +
-                               " are allowed: split the value"};
+  return {Errc::too_large,
+          with_key_named("the write leaves " + bytes + " bytes in one key or field; with " + regions +
+                             " regions, which may all write it concurrently, at most " + limit +
+                             " are allowed: split the value",
+                         delta.key.bytes())};
 }
 
 }  // namespace atolldb::region

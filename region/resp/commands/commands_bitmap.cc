@@ -7,6 +7,7 @@
 #include "crdt/bits/bitmap.h"
 #include "crdt/deltas/extent_items.h"
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_backup.h"
 #include "region/resp/dispatch/commands.h"
@@ -228,7 +229,9 @@ Routine bitop(Conversation& c, const Node& node) {
     if (c.failed(source)) co_return;
     Status added = result.add(at == 3 ? "or" : name, source);
     if (added && name == "not") added = result.invert();
-    if (!added) co_return static_cast<void>(c.failed(region::rejected(added.error())));
+    if (!added)
+      co_return static_cast<void>(c.failed(
+          region::rejected(added.error().code, region::with_key_named(added.error().message, c.words[at]))));
     if (result.bytes() > kept) c.keep(result.bytes() - std::exchange(kept, result.bytes()), 0);
     c.steps += std::max(result.bytes(), region::bytes_of_values(source)) / sizeof(uint64_t);
   }

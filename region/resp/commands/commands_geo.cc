@@ -41,7 +41,8 @@ std::optional<Request> parse_geoadd(Conversation& c) {
   for (; at < c.words.size(); at += 3) {
     const Result<Point> point = parse_point(c.words[at], c.words[at + 1]);
     if (!point) return refuse(point.error().message);
-    if (c.words[at + 2].size() > kElementBytesMax) return refuse(too_large_member(c.words[at + 2].size()));
+    if (c.words[at + 2].size() > kElementBytesMax)
+      return refuse(too_large_member(c.words[at + 2].size(), c.words[1]));
     request.args.push_back(c.words[at + 2]);
     request.args.push_back(score_text(static_cast<double>(score_of(*point))));
   }

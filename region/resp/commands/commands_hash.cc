@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/scan.h"
@@ -309,7 +310,7 @@ Routine hrandfield(Conversation& c, const Node&) {
     bytes += fields[places[i]].first.size() + (with_values ? fields[places[i]].second.size() : 0);
   }
   if (bytes > Conversation::kAnswerBytesMax) {
-    c.reply.error(Failure(ErrorCode::too_large, kTooManyAgain));
+    c.reply.error(Failure(ErrorCode::too_large, region::with_key_named(kTooManyAgain, c.words[1])));
     co_return;
   }
   const bool pairs = with_values && c.reply.three();

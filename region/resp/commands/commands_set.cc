@@ -4,6 +4,7 @@
 #include <set>
 
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/request/request_zset.h"
 #include "region/resp/commands/combination.h"
 #include "region/resp/commands/result_store.h"
@@ -146,7 +147,7 @@ Routine srandmember(Conversation& c, const Node&) {
     bytes += member.size();
   }
   if (bytes > Conversation::kAnswerBytesMax) {
-    c.reply.error(Failure(ErrorCode::too_large, kTooManyAgain));
+    c.reply.error(Failure(ErrorCode::too_large, region::with_key_named(kTooManyAgain, c.words[1])));
     co_return;
   }
   c.reply.strings(shown);

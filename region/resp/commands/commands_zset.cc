@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/portions.h"
@@ -63,7 +64,8 @@ std::optional<Request> parse_zadd(Conversation& c) {
     if (!score) return refuse(kNotAFloat);
     if (conditions == 0 && (flags & region::kIncrement) != 0)
       return increment_of_score(c.words[1], c.words[i + 1], *score);
-    if (c.words[i + 1].size() > kElementBytesMax) return refuse(too_large_member(c.words[i + 1].size()));
+    if (c.words[i + 1].size() > kElementBytesMax)
+      return refuse(too_large_member(c.words[i + 1].size(), c.words[1]));
     request.args.push_back(c.words[i + 1]);
     request.args.push_back(score_text(*score));
   }
@@ -263,7 +265,7 @@ Routine zrandmember(Conversation& c, const Node& node) {
   if (c.words.size() == 2)
     render_first(c.reply, std::move(found), 0);
   else if (repeats && !draw_with_repetition(found, -*count, c.random))
-    c.reply.error(Failure(ErrorCode::too_large, kTooManyAgain));
+    c.reply.error(Failure(ErrorCode::too_large, region::with_key_named(kTooManyAgain, c.words[1])));
   else
     write_members(c.reply, std::move(found.values), with_scores);
 }

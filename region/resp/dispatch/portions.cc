@@ -5,6 +5,7 @@
 
 #include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_script.h"
 #include "region/request/write_effects.h"
@@ -26,7 +27,9 @@ Routine write_named_items(Conversation& c, Request whole, Render render, int64_t
     all = co_await c.ask(std::move(whole));
     if (all.values.size() > limit_of(SizeLimit::taken_items, region::kElementsMax))
       all = region::rejected(
-          Errc::too_large, "at most " + std::to_string(region::kElementsMax) + " members are taken at once");
+          Errc::too_large,
+          region::with_key_named(
+              "at most " + std::to_string(region::kElementsMax) + " members are taken at once", c.words[1]));
     if (c.failed(all)) co_return;
     whole = request_of(Op::srem, c.words[1]);
     whole.args = all.values;
@@ -34,7 +37,8 @@ Routine write_named_items(Conversation& c, Request whole, Render render, int64_t
   const size_t each = whole.op == Op::hset ? 2 : 1, step = portion_size(c) * each;
   const std::span<Bytes> items(whole.args);
   for (size_t at = 0; at < items.size(); at += each)
-    if (items[at].size() > kElementBytesMax) co_return c.reply.error(too_large_member(items[at].size()));
+    if (items[at].size() > kElementBytesMax)
+      co_return c.reply.error(too_large_member(items[at].size(), c.words[1]));
   for (size_t at = 0; at < items.size(); at += step) {
     Request portion = request_of(whole.op, c.words[1]);
     std::ranges::move(items.subspan(at, std::min(step, items.size() - at)), std::back_inserter(portion.args));
@@ -57,8 +61,10 @@ Routine pop_from_one_end(Conversation& c, Request whole, Render render, int64_t 
     if (!all.values.empty() && popped.outcome == Outcome::rejected && popped.code == Errc::wrong_type) break;
     bytes += bytes_of_values(popped);
     if (bytes > region::ScriptBudget::kMemoryBytesMax)
-      popped = region::rejected(Errc::too_large,
-                                "so many items have more than 256 MiB together; pop fewer at once");
+      popped = region::rejected(
+          Errc::too_large,
+          region::with_key_named("so many items have more than 256 MiB together; pop fewer at once",
+                                 c.words[1]));
     if (c.failed(popped)) co_return;
     all.found |= popped.found;
     if (popped.values.empty()) break;
@@ -114,9 +120,12 @@ bool portion_failed(Conversation& c, Response& portion, size_t done_before) {
   return c.failed(portion);
 }
 
-Failure too_large_member(size_t bytes) {
-  return Failure(ErrorCode::too_large, "a member or field has " + std::to_string(bytes) + " bytes; at most " +
-                                           std::to_string(kElementBytesMax) + " are allowed");
+Failure too_large_member(size_t bytes, BytesView key) {
+  return Failure(
+      ErrorCode::too_large,
+      region::with_key_named("a member or field has " + std::to_string(bytes) + " bytes; at most " +
+                                 std::to_string(kElementBytesMax) + " are allowed",
+                             key));
 }
 
 }  // namespace atolldb::resp

@@ -32,6 +32,6 @@ bool may_remove_many(const Request& request);
 Routine in_portions(Conversation& c, Request&& whole, Render render, int64_t option);
 // Like Conversation::failed(), for a portion that follows so many members or fields that are done.
 bool portion_failed(Conversation& conversation, region::Response& portion, size_t done_before);
-Failure too_large_member(size_t bytes);
+Failure too_large_member(size_t bytes, BytesView key);
 
 }  // namespace atolldb::resp

@@ -5,6 +5,7 @@
 
 #include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_script.h"
@@ -75,9 +76,11 @@ Result<const region::Request*> KeyCommands::next(const region::Request& transact
       return static_cast<const region::Request*>(&request);
     }
   }
-  return {Errc::too_large, "the replies to a transaction's commands on one key have more than " +
-                               std::to_string(bytes_max >> 20) +
-                               " MiB together, and nothing was done to that key; read less at once"};
+  return {Errc::too_large,
+          region::with_key_named("the replies to a transaction's commands on one key have more than " +
+                                     std::to_string(bytes_max >> 20) +
+                                     " MiB together, and nothing was done to that key; read less at once",
+                                 transaction.key.bytes())};
 }
 
 // Checks a command's request. A script gets the transaction's key, group and rights, whatever its own request
