@@ -137,6 +137,24 @@ TEST_CASE("large copies: the sizes of the sources exceed the limit, the sources 
   CHECK(world.call({"SORT", "source", "LIMIT", "0", "9", "STORE", "copy"}) == ":9\r\n");
 }
 
+TEST_CASE("large copies: a commit outlasts the timeout, only an update of 20 MiB gets more time",
+          "[region]") {
+  const bool is_large = GENERATE(false, true);
+  CopyWorld world(1);
+  const Bytes value(is_large ? 10U << 20 : 9U << 20, 'v');
+  resp::GroupCall call(BytesView("hash"), true);
+  for (const BytesView field : {"a", "b"}) call.add(std::vector<BytesView>{"HSET", "hash", field, value}, 0);
+  region::Request request = call.next_request();
+  request.deadline_ms = 400;
+  request.by_user = true;
+  world.clog(world.other, Duration::millis(300));
+  const uint64_t sent = world.send(world.coordinator, std::move(request), "cli1999");
+  REQUIRE(world.run_until([&] { return world.response(sent).has_value(); }));
+  const region::Response response = world.response(sent).value();
+  INFO(response.message);
+  CHECK(response.outcome == (is_large ? region::Outcome::done : region::Outcome::unknown));
+}
+
 TEST_CASE("packed items: a byte of a block changes, the update is refused", "[region]") {
   const Dot dot{{NodeNumber{1}, 1, 7}, 1}, provisional{dot.actor, 99};
   crdt::Delta delta{.key = "k", .contexts = {crdt::DotSet()}};
