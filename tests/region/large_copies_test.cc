@@ -127,7 +127,8 @@ TEST_CASE("large copies: the sizes of the sources exceed the limit, the sources 
                                      {"ZRANGESTORE", "copy", "sorted", "0", "-1"},
                                      {"SORT", "source", "STORE", "copy"}}) {
     INFO(words.front());
-    const LoweredLimit bytes(SizeLimit::read_bytes, 15'000);  // A whole source has 15,693 bytes.
+    // A source has 15,693 bytes, or 19,893 with its scores. The first page of a range has nearly all of them.
+    const LoweredLimit bytes(SizeLimit::read_bytes, words.front() == "ZRANGESTORE" ? 19'800 : 15'000);
     CHECK_THAT(world.call(words), Catch::Contains("key 'copy' exceeds the 2200000 items"));
   }
   CHECK(world.call({"SDIFFSTORE", "copy", "source", "one"}) == ":4199\r\n");
