@@ -119,6 +119,7 @@ crdt_lib = static_library('crdt',
   'types/zsets/ranking.cc',
   'types/zsets/zset_reads.cc',
   'types/zsets/zset_type.cc',
+  'rows/outline.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [xxhash_dep, msgpack_dep])

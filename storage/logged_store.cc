@@ -186,6 +186,17 @@ Found LoggedStore::find(BytesView key, Bytes& value, Table::Part part) {
   return found;
 }
 
+BytesView LoggedStore::view_chunk(BytesView row_key, size_t& offset) {
+  if (!rows_damaged_.empty()) return {};
+  Above all;
+  for (const Memtable* memtable : above(Table::Part::rows, all))
+    if (const auto entry = memtable->find(row_key)) {
+      offset = 0;
+      return entry->erased ? BytesView() : entry->value;
+    }
+  return table_->view_chunk(row_key, offset);
+}
+
 bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part,
                        Detail detail, RowKeyTest is_unneeded) {
   const BytesView head = part == Table::Part::rows ? common_key_head(from, to) : BytesView();

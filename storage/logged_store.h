@@ -52,6 +52,7 @@ class LoggedStore : public Store {
   bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) override;
   bool skim(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Detail detail,
             RowKeyTest is_unneeded) override;
+  BytesView view_chunk(BytesView row_key, size_t& offset) override;
   Found get_meta(BytesView key, Bytes& value) override;
   bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) override;
   bool log_damaged() const override { return damaged_; }

@@ -22,6 +22,11 @@ bool is_scored_member(BytesView prefix, BytesView row_key) {
   return row_key.starts_with(prefix) && name_in(row_key).tag == RowTag::scored;
 }
 
+bool has_outline(BytesView row_key, BytesView row) {
+  Bytes buffer;
+  return name_in(row_key).tag == RowTag::string && outline_of(row, buffer);
+}
+
 // The draft may have closed its own timers, which cannot keep their provisional dots. The update therefore
 // omits the timers that the draft has closed, and then closes the stored timers again.
 void drop_newly_closed(const KeyRows& key, const RowName& name, Row& row) {
@@ -154,12 +159,12 @@ bool Draft::is_idle(BytesView row_key, BytesView row) const {
   return data_->sweeps().strip(stored_.prefix(), name, item) && item.live.empty();
 }
 
-template <bool kBack, bool kLive, typename WalkStored>
+template <bool kBack, bool kLive, bool kOutlines, typename WalkStored>
 void Draft::walk_over(BytesView from, BytesView to, const Visitor& visit, const WalkStored& walk_stored) {
   using Step = RowGaps::Step;
   const auto step = [&](BytesView key, BytesView row) {
     if (row.empty()) return Step::skip;
-    if (!count(key, row, false)) return Step::stop;
+    if (!count(key, kOutlines && has_outline(key, row) ? BytesView() : row, false)) return Step::stop;
     if (kLive && is_idle(key, row)) return Step::skip;
     return visit(key, row) ? Step::go_on : Step::stop;
   };
@@ -211,21 +216,22 @@ bool Draft::get_beneath(BytesView row_key, Bytes& row) const {
   return false;
 }
 
+template <bool kOutlines>
 void Draft::skim_beneath(BytesView from, BytesView to, const Visitor& visit) {
-  if (from != stored_.prefix() || to != key_end(from)) return replica_.rows_.skim(from, to, visit);
-  if (first_stored_)
-    return first_stored_->walk(from, to, visit, std::bind_front(&Rows::skim, &replica_.rows_));
+  const auto skim_stored = std::bind_front(kOutlines ? &Rows::walk_summaries : &Rows::skim, &replica_.rows_);
+  if (from != stored_.prefix() || to != key_end(from)) return skim_stored(from, to, visit);
+  if (first_stored_) return first_stored_->walk(from, to, visit, skim_stored);
   FirstRows first;
   size_t bytes = 0;
   const auto keep_and_visit = [&](BytesView key, BytesView row) {
-    const bool fits =
-        first.are_all && !is_in_journal(key) && (bytes += key.size() + row.size()) <= kFirstStoredBytesMax;
+    const bool fits = first.are_all && !is_in_journal(key) && !is_summary(row) &&
+                      (bytes += key.size() + row.size()) <= kFirstStoredBytesMax;
     if (fits) first.rows.emplace_back(key, row);
     const bool goes_on = visit(key, row);
     first.are_all = fits && goes_on;
     return goes_on;
   };
-  replica_.rows_.skim(from, to, std::cref(keep_and_visit));
+  skim_stored(from, to, std::cref(keep_and_visit));
   first_stored_ = std::move(first);
 }
 
@@ -234,12 +240,27 @@ void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesVie
 }
 
 // A journal record becomes one byte, because a draft takes an empty row for an erased one.
-void Draft::skim(BytesView from, BytesView to, const Visitor& visit) {
-  walk_over<false, false>(from, to, visit, [this](BytesView low, BytesView high, const Visitor& each) {
-    skim_beneath(low, high, [&each](BytesView key, BytesView row) {
-      return each(key, is_in_journal(key) ? BytesView("-") : row);
-    });
-  });
+template <bool kOutlines>
+void Draft::skim_over(BytesView from, BytesView to, const Visitor& visit) {
+  walk_over<false, false, kOutlines>(
+      from, to, visit, [this](BytesView low, BytesView high, const Visitor& each) {
+        skim_beneath<kOutlines>(low, high, [&each](BytesView key, BytesView row) {
+          return each(key, is_in_journal(key) ? BytesView("-") : row);
+        });
+      });
+}
+
+void Draft::skim(BytesView from, BytesView to, const Visitor& visit) { skim_over<false>(from, to, visit); }
+void Draft::walk_summaries(BytesView from, BytesView to, const Visitor& visit) {
+  skim_over<true>(from, to, visit);
+}
+
+BytesView Draft::view_chunk(BytesView row_key, size_t& offset) {
+  const auto at = rows_.find(row_key);
+  if (at == rows_.end()) return is_large_ ? BytesView() : replica_.rows_.view_chunk(row_key, offset);
+  offset = 0;
+  const std::optional<Bytes>& row = at->second.value;
+  return row ? BytesView(*row) : BytesView();
 }
 
 void Draft::walk_back(BytesView from, BytesView to, const Visitor& visit) {

@@ -88,11 +88,16 @@ class Draft final : private Rows {
   void erase(BytesView row_key) override;
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) override;
   void skim(BytesView from, BytesView to, const Visitor& visit) override;
+  void walk_summaries(BytesView from, BytesView to, const Visitor& visit) override;
+  BytesView view_chunk(BytesView row_key, size_t& offset) override;
   void walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
   void walk_back(BytesView from, BytesView to, const Visitor& visit) override;
   void walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) override;
 
+  template <bool kOutlines>
+  void skim_over(BytesView from, BytesView to, const Visitor& visit);
+  template <bool kOutlines>
   void skim_beneath(BytesView from, BytesView to, const Visitor& visit);
   bool get_beneath(BytesView row_key, Bytes& row) const;
   bool read_unmetered(BytesView row_key, Bytes& row) const;
@@ -101,7 +106,7 @@ class Draft final : private Rows {
   void index_long_members();
   bool count(BytesView row_key, BytesView row, bool written) const;
   bool is_idle(BytesView row_key, BytesView row) const;
-  template <bool kBack, bool kLive, typename WalkStored>
+  template <bool kBack, bool kLive, bool kOutlines = false, typename WalkStored>
   void walk_over(BytesView from, BytesView to, const Visitor& visit, const WalkStored& walk_stored);
   void begin();
   bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }

@@ -309,7 +309,7 @@ TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& 
 
 Life life_of(const Replica& replica, KeyView name) {
   if (!check_key(name)) return {};
-  const KeyState key(replica, name, KeyState::to_read);
+  const KeyState key(replica, name, KeyState::to_describe);
   return {key.type() != Type::none, key.deadline()};
 }
 

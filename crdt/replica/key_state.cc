@@ -73,6 +73,10 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
         first_collection_ = find_collection(&Collection::tag, tag);
       return false;
     }
+    if (purpose == to_describe && tag == RowTag::string) {
+      describe_string(bytes);
+      return true;
+    }
     const bool may_skip_totals = purpose == to_find_conflicts && !stored_may_differ && !string_.present;
     if (may_skip_totals && tag == RowTag::total && (!totals_.empty() || !holds_live(bytes))) return true;
     HeldRow held = held_row(*parts, row_key, bytes, purpose == to_write);
@@ -84,13 +88,28 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
       totals_.push_back(std::move(held));
     return true;
   };
-  replica.rows().skim(prefix_, key_end(prefix_), std::cref(visit));
+  if (purpose == to_describe)
+    replica.rows().walk_summaries(prefix_, key_end(prefix_), std::cref(visit));
+  else
+    replica.rows().skim(prefix_, key_end(prefix_), std::cref(visit));
   if (at_journal && !sweeping)
     replica.rows().walk(tag_end(prefix_, RowTag::journal), key_end(prefix_), std::cref(visit));
   if (replica.dated()) apply_time();
   has_item_rows_ = has_item_rows_ || sweeping;
   if (has_item_rows_ && first_collection_ == nullptr) find_first_collection(first_item_tag);
   if (std::ranges::any_of(string_.row.live, &Live::is_head)) hide_rootless_heads();
+}
+
+void KeyState::describe_string(BytesView bytes) {
+  Bytes buffer;
+  if (const std::optional<Outline> outline = outline_of(bytes, buffer)) {
+    omitted_ = outline->value;
+    bytes = outline->row;
+  }
+  string_.name = string_row();
+  string_.present = true;
+  string_.row = is_summary(bytes) ? stored_row(replica_.rows(), prefix_, string_row())
+                                  : decode_stored(string_row(), bytes);
 }
 
 // A head without any extents has nothing to wait for, so the next write removes it.

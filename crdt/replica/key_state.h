@@ -6,6 +6,7 @@
 
 #include "crdt/replica/held_row.h"
 #include "crdt/replica/key_rows.h"
+#include "crdt/rows/outline.h"
 
 namespace atolldb::crdt {
 
@@ -13,7 +14,8 @@ class KeyState : public KeyRows {
  public:
   // A mutator reads a key `to_write`, and then passes the state to Replica::remember().
   // With `to_find_conflicts`, a key without a string row may lack all totals but its first live one.
-  enum Purpose : uint8_t { to_read, to_write, to_find_conflicts };
+  // With `to_describe`, the string row may be an outline, whose long value is empty.
+  enum Purpose : uint8_t { to_read, to_write, to_find_conflicts, to_describe };
   KeyState(const Replica& replica, KeyView key, Purpose purpose);
 
   // -- Types
@@ -49,6 +51,8 @@ class KeyState : public KeyRows {
 
   const Row& string() const { return string_.row; }
   Row& string() { return string_.row; }
+  // Locates the unexpired value that `to_describe` has left out of string(), if there is one.
+  std::optional<ValueSpan> omitted() const { return string_.row.live.empty() ? std::nullopt : omitted_; }
   // Returns the string row with its expired values.
   Row stored_string() const { return string_.present ? stored(string_row()) : Row(); }
   // string() omits these heads, because their layers are still in flight, or have been collected.
@@ -92,6 +96,7 @@ class KeyState : public KeyRows {
  private:
   friend class Replica;  // takes the rows over in remember()
 
+  void describe_string(BytesView bytes);
   void apply_time();
   void hide_rootless_heads();
   void find_first_collection(RowTag from);
@@ -99,6 +104,7 @@ class KeyState : public KeyRows {
 
   HeldRow header_;
   HeldRow string_;
+  std::optional<ValueSpan> omitted_;
   std::vector<HeldRow> totals_;
   const Collection* first_collection_ = nullptr;  // that has items
   bool has_item_rows_ = false;

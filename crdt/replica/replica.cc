@@ -166,21 +166,22 @@ Replica::At Replica::locate(KeyView key) const {
 
 Type Replica::type(KeyView key) const {
   if (!check_key(key)) return Type::none;
-  if (dated()) return KeyState(*this, key, KeyState::to_read).type();
+  if (dated()) return KeyState(*this, key, KeyState::to_describe).type();
   const KeyRows rows(*this, key);
-  if (sweeps_.find(rows.prefix()) != nullptr) return KeyState(*this, key, KeyState::to_read).type();
+  if (sweeps_.find(rows.prefix()) != nullptr) return KeyState(*this, key, KeyState::to_describe).type();
   Type out = Type::none;
   bool undecided = false;  // True if the walk stopped early, so that later rows may decide the type.
   bool may_have_head = false;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowTag tag = name_in(row_key).tag;
-    if (tag != RowTag::journal && holds_live(bytes)) out = key_type_of(tag);
-    may_have_head = tag == RowTag::string && is_dated(bytes) && bytes.size() <= kRowOfHeadsBytesMax;
+    if (tag != RowTag::journal && (is_summary(bytes) || holds_live(bytes))) out = key_type_of(tag);
+    may_have_head =
+        tag == RowTag::string && !is_summary(bytes) && is_dated(bytes) && bytes.size() <= kRowOfHeadsBytesMax;
     undecided = out == Type::none && (is_item(tag) || tag == RowTag::journal);
     return out == Type::none && !undecided;
   };
-  rows_.skim(rows.prefix(), key_end(rows.prefix()), std::cref(visit));
-  if (may_have_head) return KeyState(*this, key, KeyState::to_read).type();
+  rows_.walk_summaries(rows.prefix(), key_end(rows.prefix()), std::cref(visit));
+  if (may_have_head) return KeyState(*this, key, KeyState::to_describe).type();
   if (!undecided) return out;
   for (const Collection& collection : kCollections)
     if (rows.has_items(collection.tag)) return key_type_of(collection.tag);
@@ -193,6 +194,10 @@ std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
   const RowTag tag = row.name.tag;
   if (tag == RowTag::header) return Type::none;
   if (tag == RowTag::journal || tag == RowTag::extent) return std::nullopt;  // There may be very many.
+  Bytes buffer;
+  if (const auto outline = tag == RowTag::string ? outline_of(bytes, buffer) : std::nullopt)
+    bytes = outline->row;
+  if (is_summary(bytes)) return std::nullopt;
   const bool timed = tag != RowTag::string && time_.has_cached_timers(row.prefix);
   if (is_item(tag) && (timed || sweeps_.find(row.prefix) != nullptr)) return std::nullopt;
   if (!timed && !is_dated(bytes)) return holds_live(bytes) ? key_type_of(tag) : Type::none;

@@ -31,8 +31,11 @@ class Rows {
   virtual void walk_back(BytesView from, BytesView to, const Visitor& visit) = 0;
   // Works like walk(), but may pass any bytes in place of a journal record, which can be as large as a value.
   virtual void skim(BytesView from, BytesView to, const Visitor& visit) { walk(from, to, visit); }
-  // Works like skim(), but may pass the summary of a large string (plain_set.h) in place of its row.
+  // Works like skim(), but may pass the summary of a large string (outline.h) in place of its row.
   virtual void walk_summaries(BytesView from, BytesView to, const Visitor& visit) { skim(from, to, visit); }
+  // Returns a stretch of the row that contains `offset`, and lowers `offset` to its beginning. The view lasts
+  // until rows change, or the event ends. If the view is empty, ask get() instead.
+  virtual BytesView view_chunk(BytesView /*row_key*/, size_t& /*offset*/) { return {}; }
   // Something of the key with this prefix expires then, or has to be looked at.
   virtual void note_deadline(BytesView, uint64_t) {}
   // The row has baselines that bear on no total. `which`: see old_baselines().

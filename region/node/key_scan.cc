@@ -32,7 +32,7 @@ void scan_keys(region::Node& node, const region::Request& request, region::Respo
         }
         return false;
       };
-      node.rows().walk(from, end, visit, steps);
+      node.rows().walk(from, end, visit, steps, storage::Detail::summaries);
       if (behind.empty()) {
         from = steps.stopped_at.empty() ? end : std::exchange(steps.stopped_at, {});
         break;

@@ -196,6 +196,10 @@ class Store {
                     RowKeyTest /*is_unneeded*/) {
     return walk(from, to, visit, steps);
   }
+  // Returns the verified chunk of the row that contains `offset`, and lowers `offset` to the chunk's
+  // beginning. The view lasts until the store is next changed or polled. If the view is empty, ask get()
+  // instead.
+  virtual BytesView view_chunk(BytesView /*row_key*/, size_t& /*offset*/) { return {}; }
   virtual Found get_meta(BytesView key, Bytes& value) = 0;
   virtual bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;
   bool walk(BytesView from, BytesView to, const RowVisitor& visit) { return walk(from, to, visit, nullptr); }

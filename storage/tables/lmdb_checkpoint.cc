@@ -57,7 +57,8 @@ class TableWriter {
     const bool is_large = stored_size(RowKind::whole, value.size()) > kInPageBytesMax;
     if (!is_large && !has_replaced_large_) return 0;
     const Bytes summary = is_large && summarize_ != nullptr ? summarize_(row_key, value) : Bytes();
-    if (summary.empty()) return erase_chunks(key, kSummaryChunk);
+    if (summary.empty() || stored_size(RowKind::more, summary.size()) > kInPageBytesMax)
+      return erase_chunks(key, kSummaryChunk);
     key.set_chunk(kSummaryChunk);
     return put_chunk(key, {RowKind::more, summary}, 0);
   }

@@ -261,6 +261,19 @@ Found LmdbTable::get(Part part, BytesView key, Bytes& value) {
   return Found::yes;
 }
 
+BytesView LmdbTable::view_chunk(BytesView key, size_t& offset) {
+  if (key.empty() || key.size() > kRowKeyBytesMax || offset >= kRecordBytesMax) return {};
+  MDB_txn* const txn = impl_->reader();
+  const SideSet sides = impl_->sides_with(Part::rows, head_of_row(key));
+  if (Bytes newer; sides != 0 && impl_->get_from_sides(sides, key, newer) != Found::no) return {};
+  StoredKey stored(key);
+  stored.set_chunk(static_cast<uint16_t>(offset / kChunkBytes));
+  offset -= offset % kChunkBytes;
+  MDB_val sought = to_val(stored.view()), data;
+  if (mdb_get(txn, impl_->dbi(Part::rows), &sought, &data) != 0) return {};
+  return decode_row(stored.view(), to_view(data)).value_or(StoredRow()).payload;
+}
+
 void LmdbTable::end_read() {
   if (!std::exchange(impl_->reading, false)) return;
   mdb_txn_reset(impl_->txn);

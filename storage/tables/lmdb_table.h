@@ -30,6 +30,7 @@ class LmdbTable final : public Table {
 
   std::span<const Memtable* const> above() override;
   Found get(Part part, BytesView key, Bytes& value) override;
+  BytesView view_chunk(BytesView key, size_t& offset) override;
   void end_read() override;
   LogPosition checkpoint() const override;
   Status remap() override;  // doubles the map, or switches to the file that a compaction has written

@@ -42,6 +42,8 @@ class Table {
   virtual std::span<const Memtable* const> above() { return {}; }
   // Of the tree, as the cursors.
   virtual Found get(Part part, BytesView key, Bytes& value) = 0;
+  // Works like Store::view_chunk(), on the tree of rows. The view lasts until end_read().
+  virtual BytesView view_chunk(BytesView /*key*/, size_t& /*offset*/) { return {}; }
   // The next read sees the newest checkpoint.
   virtual void end_read() = 0;
   // At the opening: the position below which every record is contained.

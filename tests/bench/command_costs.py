@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs every data command on keys of 10,000 and of 100,000 items, and reports the CPU time of the node's event loop and
 the bytes written to its log. The exit status is 1 if a cost grows more than 1.5 times as fast as Redis documents, if a
-command fails, or if a data command has no case in command_costs.txt.
+command fails, or if a data command has no case in command_costs.txt. That file also lists the known misses, which
+are printed with their reasons, and fail only if they grow faster than linearly.
 
 A case that must not read its large key runs alone, in a script and in a transaction; without TTLs and with TTLs of keys
 and fields; and within one group of keys and across groups. The table shows the variant that has grown the most.
@@ -9,12 +10,14 @@ and fields; and within one group of keys and across groups. The table shows the 
     tests/bench/command_costs.py [--build build] [--only 'ZINTER|SDIFF'] [--all-variants]"""
 
 import argparse
+import contextlib
 import glob
 import itertools
 import math
 import os
 import re
 import statistics
+import subprocess
 import sys
 import time
 from collections import Counter
@@ -28,6 +31,7 @@ from resp_client import Client, Error  # noqa: E402
 TOLERANCE, ATTEMPTS, CALLS = 1.5, 4, 3
 BATCH, FEW, TTL_SECONDS = 2000, 10, 999_999
 SPARE_BYTES = 256  # The log may get a record of the node itself meanwhile.
+PORTS_OF_NODE = 5000
 WITHOUT_DATA = ("info", "pubsub", "spublish", "ssubscribe", "sunsubscribe")
 NOT_IN_SCRIPTS = ("eval", "watch", "atoll.")
 GROWTH: dict[str, Callable[[int], float]] = {
@@ -38,9 +42,14 @@ Words = Sequence[Any]
 class Case(NamedTuple):
     growth: str
     text: str
+    missed_costs: str = ""  # A known miss names the costs that grow linearly.
+    reason: str = ""
 
     def is_small(self) -> bool:
-        return self.growth in ("O(1)", "O(log N)")
+        return self.growth in ("O(1)", "O(log N)") and "!" not in self.text
+
+    def is_about_all_keys(self) -> bool:
+        return self.text.startswith("EXISTS") and ";" in self.text
 
     def measured(self) -> list[str]:
         return self.text.split(";")[-1].lower().split()
@@ -69,10 +78,10 @@ def expanded(line: str) -> list[str]:
 def read_cases() -> Iterator[Case]:
     with open(os.path.splitext(__file__)[0] + ".txt") as file:
         for line in file.read().splitlines():
-            if line in GROWTH:
-                growth = line
+            if heading := re.fullmatch(r"(O\(.*?\))(?:, missed in (time|time and bytes): (.+))?", line):
+                growth, missed_costs, reason = heading.groups("")
             elif line and not line.startswith("#"):
-                yield from (Case(growth, text) for text in expanded(line))
+                yield from (Case(growth, text, missed_costs, reason) for text in expanded(line))
 
 
 def adding(kind: str, key: str, items: range) -> Words:
@@ -83,7 +92,9 @@ def adding(kind: str, key: str, items: range) -> Words:
         return ["EVAL", f"for i = {items[0]}, {items[-1]} do redis.call({looped[kind]}) end", 1, key]
     if kind == "bitmap":
         return ["APPEND", key, "ten bytes." * len(items)]
-    if kind == "text":
+    if kind == "keys":
+        return ["MSET", *(word for i in items for word in (i, i))]
+    if kind in ("text", "recent"):
         return ["SET", key, "ten bytes." * items[-1]]
     if kind == "number":
         return ["SET", key, 1]
@@ -125,7 +136,9 @@ class Meter:
 
 
 class Bench:
-    def __init__(self, node: System, client: Client, sizes: Sequence[int]) -> None:
+    def __init__(self, node: System, client: Client, sizes: Sequence[int], build: str = "build") -> None:
+        self.compaction = [os.path.join(build, "atoll"), "node", "compact", "eu-1", "-t", str(node.topology)]
+        self.small_node = self  # Commands on all keys need a node that has only the smaller size.
         self.client, self.sizes, self.meter = client, sizes, Meter(node.pids[0])
         self.keys: dict[tuple[str, str, int], str] = {}
         self.numbers = itertools.count()
@@ -146,8 +159,9 @@ class Bench:
                       and (info[3] or {"write", "readonly", "movablekeys"} & set(info[2])))
 
     def fill(self, kind: str, key: str, size: int, has_ttls: bool) -> None:
-        for first in range(1, size + 1, BATCH):
-            items = range(first, min(first + BATCH, size + 1))
+        batch = size if kind in ("text", "recent") else BATCH
+        for first in range(1, size + 1, batch):
+            items = range(first, min(first + batch, size + 1))
             self.call(*adding(kind, key, items))
             if has_ttls and kind == "hash":
                 self.call("HEXPIRE", key, TTL_SECONDS, "FIELDS", len(items[::2]), *items[::2])
@@ -158,6 +172,8 @@ class Bench:
                           "XREADGROUP", "GROUP", "group", "reader", "COUNT", BATCH // 2, "STREAMS", key, ">")
         if has_ttls:
             self.call("EXPIRE", key, TTL_SECONDS)
+        if kind == "text":
+            subprocess.run(self.compaction, check=True, capture_output=True)
         self.meter.read_when_idle()
 
     def key_for(self, word: str, size: int, variant: Variant) -> str:
@@ -187,11 +203,14 @@ class Bench:
                 self.call(*queued)
             words = ["EXEC"]
         read = self.meter.read if case.is_small() else self.meter.read_when_idle
-        before = read()
+        read()
+        before = self.meter.read()
         self.call(*words)
         after = read()
         if words[0] == "WATCH":
             self.call("UNWATCH")
+        if words[0] in ("FLUSHALL", "FLUSHDB"):
+            self.keys.clear()
         return Cost(after.microseconds - before.microseconds, after.written - before.written)
 
     def variants(self, case: Case) -> Iterator[Variant]:
@@ -207,17 +226,26 @@ class Bench:
             if "@" in case.text and way != "script":
                 yield Variant(way, has_ttls, True)
 
+    def excess(self, case: Case, small: Cost, large: Cost) -> float:
+        """Returns the growth as a multiple of the allowed growth."""
+        def allowed(cost: str) -> float:
+            growth = GROWTH["O(N)" if cost in case.missed_costs else case.growth]
+            return growth(self.sizes[1]) / growth(self.sizes[0])
+
+        return max(large.microseconds / small.microseconds / allowed("time"),
+                   large.written / (small.written + SPARE_BYTES) / allowed("bytes"))
+
     def measure(self, case: Case, variant: Variant) -> tuple[float, Cost, Cost]:
-        """Returns the growth as a multiple of the allowed growth, and both costs. Only a lasting excess counts."""
-        allowed = GROWTH[case.growth](self.sizes[1]) / GROWTH[case.growth](self.sizes[0])
+        """Returns the excess and both costs. Only a lasting excess counts."""
+        nodes = (self.small_node if case.is_about_all_keys() else self, self)
         for attempt in range(1, ATTEMPTS + 1):
-            pairs = [[self.run_once(case, size, variant) for size in self.sizes]
+            pairs = [[node.run_once(case, size, variant) for node, size in zip(nodes, self.sizes)]
                      for _ in range(attempt * CALLS if case.is_small() else 1)]
             small, large = (Cost(*map(statistics.median, zip(*costs))) for costs in zip(*pairs))
-            growth = max(large.microseconds / small.microseconds, large.written / (small.written + SPARE_BYTES))
-            if growth <= TOLERANCE * allowed or growth > 3 * TOLERANCE * allowed and attempt > 1:
+            excess = self.excess(case, small, large)
+            if excess <= TOLERANCE or excess > 3 * TOLERANCE and attempt > 1:
                 break
-        return growth / allowed, small, large
+        return excess, small, large
 
     def report(self, case: Case, all_variants: bool) -> bool:
         results = []
@@ -232,10 +260,17 @@ class Bench:
             if results[-1][0] > TOLERANCE:
                 break
         excess, small, large, variant = max(results)
+        documented = self.excess(case._replace(missed_costs=""), small, large)
+        verdict = " FAILED" if excess > TOLERANCE else " KNOWN MISS" * bool(case.reason)
         print(f"| {case.text} | {case.growth} | {variant} | {small.microseconds:,.0f} / {large.microseconds:,.0f} | "
-              f"{small.written:,.0f} / {large.written:,.0f} | {excess:.2f}{' FAILED' * (excess > TOLERANCE)} |",
-              flush=True)
+              f"{small.written:,.0f} / {large.written:,.0f} | {documented:.2f}{verdict} |", flush=True)
         return excess <= TOLERANCE
+
+
+@contextlib.contextmanager
+def open_bench(arguments: argparse.Namespace, port_offset: int) -> Iterator[Bench]:
+    with atoll(arguments.build, ["eu"], 1, arguments.base_port + port_offset) as node, Client(node.port) as client:
+        yield Bench(node, client, arguments.items, arguments.build)
 
 
 def main() -> int:
@@ -246,13 +281,14 @@ def main() -> int:
     parser.add_argument("--all-variants", action="store_true", help="vary the linear cases too, which takes long")
     parser.add_argument("--base-port", type=int, default=22000)
     arguments, cases = parser.parse_args(), list(read_cases())
-    with atoll(arguments.build, ["eu"], 1, arguments.base_port) as node, Client(node.port) as client:
-        bench = Bench(node, client, arguments.items)
+    with open_bench(arguments, 0) as bench, open_bench(arguments, PORTS_OF_NODE) as bench.small_node:
         failed = [f"{name} has no case" for name in bench.missing(cases)]
-        print("| case | allowed | variant | CPU time, µs | written bytes | growth / allowed |\n" + "| --- " * 6 + "|")
-        chosen = [case for case in cases if re.search(arguments.only, " ".join(case))]
-        failed += [case.text for case in chosen
-                   if case.measured()[0] in bench.commands and not bench.report(case, arguments.all_variants)]
+        print("| case | Redis | variant | CPU time, µs | written bytes | growth / Redis |\n" + "| --- " * 6 + "|")
+        chosen = [case for case in cases if re.search(arguments.only, f"{case.growth} {case.text}")]
+        failed += [case.text for case in chosen if not bench.report(case, arguments.all_variants)]
+    for reason, missed in itertools.groupby(chosen, lambda case: case.reason):
+        if reason:
+            print(f"\nKNOWN MISS: {', '.join(case.text for case in missed)}. {reason}")
     for text in failed:
         print("FAILED:", text, file=sys.stderr)
     return 1 if failed else 0

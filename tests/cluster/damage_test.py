@@ -93,6 +93,39 @@ class Damage(ClusterTest):
                     cluster.run("node", "forget-disk", "eu-1", "-t", cluster.topology)
                     self.assertEqual(insist(client, "GET", "key"), MARKER + b"3")
 
+    def test_short_reads_verify_only_their_part_of_a_large_string_hazard_30(self) -> None:
+        """An answer beside a damaged chunk proves that the command has not read the whole string."""
+        value = random.Random(SEED).randbytes(200_000) + MARKER + bytes(200_000) + b"\1"
+        end, keys = 99_999_999_999, (b"plain", b"dated", b"timer")
+        answers: list[tuple[str, object]] = [
+            ("TYPE", "string"), ("EXISTS", 1), ("STRLEN", len(value)), ("SETNX other", 0),
+            ("GETRANGE 60000 139999", value[60_000:140_000]), ("GETRANGE -2 999999", b"\0\1"),
+            (f"GETBIT {8 * len(value) - 1}", 1), (f"GETBIT {8 * len(value)}", 0),
+            ("BITPOS 1 -99 -1", 8 * len(value) - 1),
+            ("BITCOUNT 65000 65999", sum(bin(byte).count("1") for byte in value[65_000:66_000]))]
+
+        def check_answers(client: Client) -> None:
+            for key in keys:
+                for command, answer in answers + [("EXPIRETIME", -1 if key == b"plain" else end)]:
+                    name, *rest = command.split()
+                    for way in ([], ["EVAL", "return redis.call(unpack(ARGV))", "1", key]):
+                        self.assertEqual(client.call(*way, name, key, *rest), answer, (key, command, way))
+            self.assertCountEqual(client.call("KEYS", "*"), keys)
+
+        with Cluster(regions="eu", nodes=1, partitions=4) as cluster:
+            with Client(cluster.port("eu-1")) as client:
+                for key in keys:
+                    insist(client, "SET", key, value, *(["EXAT", end] if key == b"dated" else []))
+                insist(client, "EXPIREAT", "timer", end)
+                check_answers(client)
+                cluster.run("node", "compact", "eu-1", "-t", cluster.topology)
+                self.assertEqual(client.call("GETRANGE", "timer", 0, -1), value)
+                rows = os.path.join(cluster.node_dir("eu-1"), "rows", "data.mdb")
+                flip(rows, places(rows, MARKER))
+                check_answers(client)
+                self.assertIsInstance(client.call("GETRANGE", "timer", 200_000, 200_020), Exception)
+            wait_until("the damage is logged", lambda: self.count_in_log(cluster, "eu-1", "a damaged row was found"))
+
     def test_in_values_that_are_written_once_hazard_17_hazard_30(self):
         """Only the values of earlier checkpoints are damaged. A newer value may be a pending write in its partition's
         state, and a node with a damaged state refuses to start."""

@@ -4,8 +4,11 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
+#include "crdt/bits/sketch.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/rows/extent_ids.h"
+#include "crdt/rows/outline.h"
 #include "crdt/types/counters/plain_add.h"
 #include "crdt/types/strings/plain_set.h"
 #include "crdt/types/strings/strings.h"
@@ -228,6 +231,24 @@ TEST_CASE("plain set: it finds a summary in place of the row, the digest is the 
   const auto from_summary = strings::plain_place(one.replica, "k");
   REQUIRE((from_row && from_row->before && from_summary));
   CHECK((from_summary->before == from_row->before && from_summary->until_ms == kNever));
+}
+
+TEST_CASE("outline: a value is omitted unless the key's TTL depends on it", "[crdt]") {
+  const auto omitted_from = [](const Bytes& value, ValueForm form) {
+    Row row;
+    row.live.push_back({.dot = Site(1).dot(), .value = value});
+    row.live.front().timed = true;
+    row.live.front().form = form;
+    const Bytes stored = encode(row, string_row());
+    Bytes buffer;
+    const ValueSpan span = outline_of(stored, buffer).value_or(Outline()).value;
+    return stored.substr(span.offset, span.length);
+  };
+  const Bytes like_head(13 + 8 * 200, '\0'), dense = "HYLL" + Bytes(12 + 12'288, '\0');
+  REQUIRE((is_head_value(like_head) && is_sketch(dense)));
+  CHECK(omitted_from(like_head, Live().form) == like_head);
+  CHECK(omitted_from(like_head, ValueForm::head).empty());
+  CHECK(omitted_from(dense, Live().form).empty());
 }
 
 TEST_CASE("plain set: its follower has seen something else, it looks for itself", "[crdt]") {

@@ -40,6 +40,7 @@ class ObservedStore final : public storage::Store {
   bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) override {
     return inner_->walk_back(from, to, visit);
   }
+  BytesView view_chunk(BytesView key, size_t& offset) override { return inner_->view_chunk(key, offset); }
   storage::Found get_meta(BytesView key, Bytes& value) override { return inner_->get_meta(key, value); }
   bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, storage::Steps* steps) override {
     return inner_->walk_meta(from, to, visit, steps);

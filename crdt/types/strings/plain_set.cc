@@ -6,6 +6,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/packed_dots.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/rows/outline.h"
 #include "crdt/rows/row_codec.h"
 
 namespace atolldb::crdt::strings {
@@ -25,9 +26,6 @@ bool is_encoding_of(const DotSet& clock, BytesView encoded) {
   return own == encoded;
 }
 
-// MessagePack never uses this byte, so no row begins with it.
-constexpr char kSummaryMark = '\xc1';
-
 struct ReplacedString {
   Dot dot;
   uint64_t until_ms = kNever;
@@ -37,9 +35,11 @@ struct ReplacedString {
 // Reads a string's row, or its summary.
 std::optional<ReplacedString> read_replaced(BytesView row_key, BytesView stored) {
   if (is_summary(stored)) {
-    Reader reader(stored.substr(1));
-    const ReplacedString old{read_dot(reader), reader.uint(), {reader.uint(), reader.uint()}};
-    return reader.done() ? std::optional(old) : std::nullopt;
+    Bytes unused;
+    const std::optional<Outline> outline = outline_of(stored, unused);
+    const std::optional<LoneString> lone = outline ? read_lone_string(outline->row) : std::nullopt;
+    if (!outline || !lone) return std::nullopt;
+    return ReplacedString{lone->dot, lone->until_ms, outline->digest};
   }
   const std::optional<LoneString> old = read_lone_string(stored);
   if (!old) return std::nullopt;
@@ -76,17 +76,13 @@ bool may_skip_read(const Replica& replica, const KeyPlace& key, const PlainDelta
 
 }  // namespace
 
-bool is_summary(BytesView stored) { return stored.starts_with(kSummaryMark); }
-
 Bytes summarize_row(BytesView row_key, BytesView row) {
   const std::optional<RowKeyParts> parts = parse_row_key(row_key);
-  const auto old = parts && parts->name.tag == RowTag::string ? read_replaced(row_key, row) : std::nullopt;
-  if (!old) return {};
-  Bytes out(1, kSummaryMark);
-  Writer writer(out);
-  write(writer, old->dot);
-  for (const uint64_t number : {old->until_ms, old->digest.high, old->digest.low}) writer.uint(number);
-  return out;
+  Bytes buffer;
+  auto outline = parts && parts->name.tag == RowTag::string ? outline_of(row, buffer) : std::nullopt;
+  if (!outline) return {};
+  if (read_lone_string(row)) outline->digest = digest_of_plain(row_key, row);
+  return encode_summary(*outline);
 }
 
 std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {

@@ -32,10 +32,8 @@ struct PlainDelta {
   uint64_t until_ms = kNever;
 };
 
-// Returns all that a plain SET needs to know in order to replace this row, or empty bytes if it cannot
-// replace the row. The store keeps this summary beside a large row (docs/internals/formats/lmdb.md).
+// Returns the summary that the store keeps beside a large row (crdt/rows/outline.h), or empty bytes for none.
 Bytes summarize_row(BytesView row_key, BytesView row);
-bool is_summary(BytesView stored);
 
 // -- At the coordinator
 

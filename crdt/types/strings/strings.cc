@@ -9,7 +9,6 @@
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/registers/folded_totals.h"
-#include "crdt/types/registers/placed_items.h"
 #include "crdt/types/registers/plain_rows.h"
 #include "crdt/types/registers/register_conflicts.h"
 
@@ -24,24 +23,6 @@ std::optional<BytesView> read_unexpired(const Replica& replica, BytesView row, u
   if (!lone || lone->until_ms <= replica.time()) return std::nullopt;
   until_ms = lone->until_ms;
   return lone->value;
-}
-
-// Returns the value of a row with one unexpired sibling. Only the rest of the row is copied and decoded.
-std::optional<BytesView> view_unexpired(const Replica& replica, BytesView row, uint64_t& until_ms) {
-  const BytesView value = winner_in(row).value_or(Winner()).value;
-  if (value.size() <= kWholeStringBytesMax) return std::nullopt;
-  Bytes header;
-  Writer(header).bin_header(value.size());
-  const auto at = static_cast<size_t>(value.data() - row.data());
-  Bytes rest(row.substr(0, at - header.size()));
-  Writer(rest).bin({});
-  const Row string = decode_stored(string_row(), rest.append(row.substr(at + value.size())));
-  if (string.live.size() > 1 ||
-      std::ranges::any_of(string.timers, [](const Timer& timer) { return timer.names.empty(); }))
-    return std::nullopt;
-  const Lifetimes lifetimes(string, replica.time(), {});
-  until_ms = lifetimes.expiry_of(RowTag::string, string, string.live.front()).until_ms;
-  return lifetimes.has_passed(until_ms) ? std::nullopt : std::optional(value);
 }
 
 Status check_readable(const ExtentString& string) {
@@ -107,23 +88,6 @@ void unite_sketches(Row& row) {
   united.value = all.encode();
   Live& place = *std::ranges::find(row.live, united.dot, &Live::dot);
   place = std::move(united);
-}
-
-std::optional<uint64_t> view_plain(const Replica& replica, KeyView name,
-                                   const std::function<void(BytesView)>& visit) {
-  if (!check_key(name) || !replica.is_quiet()) return std::nullopt;
-  const Bytes prefix = key_prefix(replica.place_of(name), name);
-  bool is_plain = false;
-  uint64_t until_ms = kNever;
-  const auto visit_row = [&](BytesView row_key, BytesView row) {
-    const auto tag = static_cast<RowTag>(row_key[prefix.size()]);
-    auto value = tag == RowTag::string ? read_unexpired(replica, row, until_ms) : std::nullopt;
-    if (tag == RowTag::string && !value) value = view_unexpired(replica, row, until_ms);
-    if (value) visit(*value);
-    return is_plain = value.has_value();
-  };
-  replica.rows().walk(prefix, tag_begin(prefix, RowTag::journal), std::cref(visit_row));
-  return is_plain ? std::optional(until_ms) : std::nullopt;
 }
 
 Result<Bytes> take_value(KeyState& key) {

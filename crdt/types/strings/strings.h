@@ -49,11 +49,6 @@ struct Shown {
 // Of a collection, this returns only the type. Errc::overflow if the sum exceeds 64 bits. The value
 // may take over the buffer of `memory`, which saves an allocation.
 Result<Shown> read(Replica& replica, KeyView name, Bytes* memory = nullptr);
-// Passes the stored value to `visit` without copying it, and returns its expiry time. If this returns
-// nothing, the key is not just one unexpired string in one row: the caller must discard what `visit` has
-// computed.
-std::optional<uint64_t> view_plain(const Replica& replica, KeyView name,
-                                   const std::function<void(BytesView)>& visit);
 // Errc::wrong_type.
 Result<Siblings> siblings(Replica& replica, KeyView name);
 

@@ -8,12 +8,14 @@
 #include "crdt/deltas/extent_items.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/replica/extent_writer.h"
+#include "crdt/replica/omitted_value.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/reads.h"
+#include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/request/request_backup.h"
@@ -24,14 +26,27 @@ namespace {
 
 using crdt::BitField;
 
-// The bytes that a read finds, either whole or in extents.
+// The bytes that a read finds, either whole, in extents, or still in the store.
 struct ReadString {
   BytesView whole;
   bool exists = true;
   const crdt::ExtentString* extents = nullptr;
+  crdt::OmittedValue* stored = nullptr;
 
-  uint64_t length() const { return extents != nullptr ? extents->length() : whole.size(); }
+  uint64_t length() const {
+    if (stored != nullptr) return stored->length();
+    return extents != nullptr ? extents->length() : whole.size();
+  }
   Bytes bytes(uint64_t offset, uint64_t count) const {
+    if (stored != nullptr) {
+      Bytes out;
+      out.reserve(count);
+      stored->walk(offset, offset + count, [&out](BytesView part, size_t) {
+        out.append(part);
+        return true;
+      });
+      return out;
+    }
     return extents != nullptr ? extents->bytes(offset, count)
                               : Bytes(whole.substr(std::min<size_t>(offset, whole.size()), count));
   }
@@ -40,11 +55,14 @@ struct ReadString {
   template <typename Visit>
   void walk_bits(uint64_t first, uint64_t end, const Visit& visit) const {
     if (first >= end) return;
+    const auto visit_part = [&](BytesView part, uint64_t offset) {
+      const uint64_t base = 8 * offset;
+      return visit(part, base, std::max(first, base) - base, std::min<uint64_t>(end - base, 8 * part.size()));
+    };
+    if (stored != nullptr) return stored->walk(first / 8, (end + 7) / 8, visit_part);
     if (extents == nullptr) return static_cast<void>(visit(whole, 0, first, end));
     extents->walk(crdt::slot_at(first / 8), crdt::slot_at((end - 1) / 8), [&](const crdt::ExtentSlot& slot) {
-      const uint64_t base = 8 * crdt::offset_of_slot(slot.number);
-      return visit(slot.bits().bytes(), base, std::max(first, base) - base,
-                   std::min<uint64_t>(end - base, 8 * crdt::kExtentBytes));
+      return visit_part(slot.bits().bytes(), crdt::offset_of_slot(slot.number));
     });
   }
   uint64_t count_ones(uint64_t first, uint64_t end) const {
@@ -221,6 +239,19 @@ Result<StringBuffer> buffer_of(crdt::KeyState& key, const Request& request) {
                       key.deadline(), key.replica().lead()};
 }
 
+Response read_omitted(crdt::Replica& data, const crdt::KeyState& key, crdt::ValueSpan span,
+                      const Request& request) {
+  // Even a long value can be a number, to which the key's increments are added.
+  if (std::ranges::any_of(key.totals(), [](const crdt::HeldRow& total) { return !total.row.live.empty(); })) {
+    auto sum = StringBuffer::load(data, request);
+    return sum ? sum->perform(request) : rejected(sum.error());
+  }
+  crdt::OmittedValue value(key, span);
+  Response response = read_bits({.stored = &value}, request);
+  if (value.is_damaged()) return rejected(Errc::unavailable, kBeingRepaired);
+  return response;
+}
+
 Response add_to_sketch(StringBuffer& string, const Request& request) {
   if (const Status valid = string.exists ? crdt::check_sketch(string.value) : ok(); !valid)
     return rejected(valid.error());
@@ -281,11 +312,10 @@ Response StringBuffer::expire(const Request& request, crdt::Hlc stamp) {
 }
 
 Response read_string_bytes(crdt::Replica& data, const Request& request) {
-  Response response;
-  const auto read = [&](BytesView bitmap) { response = read_bits({bitmap}, request); };
-  if (crdt::strings::view_plain(data, request.key, std::cref(read))) return response;
   if (Status checked = crdt::check_key(request.key); !checked) return rejected(checked.error());
-  crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  crdt::KeyState key(data, request.key, crdt::KeyState::to_describe);
+  if (const std::optional<crdt::ValueSpan> span = key.omitted())
+    return read_omitted(data, key, *span, request);
   if (const auto extents = crdt::ExtentString::shown_by(key)) {
     const Status arrived = extents->check_arrived();
     return arrived ? read_bits({{}, true, &*extents}, request) : rejected(arrived.error());

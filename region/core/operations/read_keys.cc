@@ -8,7 +8,6 @@
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/extent_string.h"
 #include "crdt/rows/row_key.h"
-#include "crdt/types/strings/strings.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -65,7 +64,8 @@ class KeyPage {
     while (!at_.empty()) {
       const Bytes begin = std::exchange(at_, {});
       partition_.rows().walk(
-          begin, end, [this](BytesView row_key, BytesView row) { return look(row_key, row); }, steps_);
+          begin, end, [this](BytesView row_key, BytesView row) { return look(row_key, row); }, steps_,
+          storage::Detail::summaries);
       passed_ = rows_max - steps_.left + name_bytes_ / kNameBytesOfRow;
       if (next_) return next_;
       if (steps_.stopped_at.empty()) continue;
@@ -278,19 +278,18 @@ Result<Response> read_keys(const NodeState& node, Partition& partition, const Re
 
 Response read_type(crdt::Replica& data, const Request& request) {
   Response response;
-  // In a partition with TTLs, type() and life_of() would copy a string.
-  const std::optional<uint64_t> of_string =
-      data.dated() ? crdt::strings::view_plain(data, request.key, [](BytesView) {}) : std::nullopt;
-  const crdt::Type type = of_string ? crdt::Type::string : data.type(request.key);
+  std::optional<crdt::KeyState> dated;
+  if (data.dated() && crdt::check_key(request.key))
+    dated.emplace(data, request.key, crdt::KeyState::to_describe);
+  const crdt::Type type = dated ? dated->type() : data.type(request.key);
   response.found = type != crdt::Type::none;
   if (response.found) response.value = name_of(type);
   if (!request.args.empty() && request.args.front() == kCopiedInPieces &&
       (type == crdt::Type::map || type == crdt::Type::stream ||
        (type == crdt::Type::string &&
-        crdt::dumped_type({data, request.key, crdt::KeyState::to_read}) == crdt::Type::extents)))
+        crdt::dumped_type({data, request.key, crdt::KeyState::to_describe}) == crdt::Type::extents)))
     response.value = kCopiedInPieces;
-  if (!response.found || !data.dated()) return response;
-  const uint64_t until_ms = of_string ? *of_string : crdt::life_of(data, request.key).until_ms;
+  const uint64_t until_ms = dated ? dated->deadline() : crdt::kNever;
   if (until_ms == crdt::kNever) return response;
   response.number = static_cast<int64_t>(until_ms - data.time());
   response.values.push_back(

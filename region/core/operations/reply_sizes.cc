@@ -2,7 +2,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/rows/extent_ids.h"
-#include "crdt/types/strings/plain_set.h"
+#include "crdt/rows/outline.h"
 #include "region/core/state/prefetch.h"
 
 namespace atolldb::region {
@@ -28,8 +28,7 @@ std::optional<size_t> measure_key(const NodeState& node, const Partition& partit
   size_t bytes = 0, rows = 0;
   bool is_exact = true;
   partition.data().rows().walk_summaries(bounds.prefix(), bounds.end(), [&](BytesView at, BytesView row) {
-    is_exact =
-        ++rows <= kMeasuredRowsMax && bytes < LargeAnswers::kLargeBytes && !crdt::strings::is_summary(row);
+    is_exact = ++rows <= kMeasuredRowsMax && bytes < LargeAnswers::kLargeBytes && !crdt::is_summary(row);
     if (is_exact) bytes += reply_bytes_of_row(at, row);
     return is_exact;
   });

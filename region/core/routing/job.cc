@@ -42,7 +42,7 @@ bool prefetch_declared_keys(const NodeState& node, const Job& job) {
 storage::Detail detail_for(const Request& request) {
   const bool replaces = request.op == Op::set && !request.want_old &&
                         (request.expiry.kind == Expiry::Kind::none || request.expiry.gives_deadline());
-  return replaces ? storage::Detail::summaries : storage::Detail::rows;
+  return replaces || request.op == Op::type ? storage::Detail::summaries : storage::Detail::rows;
 }
 }  // namespace
 

@@ -25,6 +25,16 @@ constexpr size_t kBytesOfResultRow = 2'048;
 // Storing this many bytes of the string buffer costs as much as writing a row, and scanning them as reading
 // one.
 constexpr size_t kBytesOfBufferRow = 256;
+// A draft loads its string into the buffer only after this many short reads.
+constexpr size_t kUnbufferedReadsMax = 64;
+
+// Returns whether the request reads only single fields or a short range of its string.
+bool reads_few_bits(const Request& request) {
+  constexpr int64_t kShortRangeMax = 4096;
+  if (!reads_key(request.op) || request.args.size() < 2) return request.op == Op::bitfield_read;
+  const auto first = crdt::parse_integer(request.args[0]), last = crdt::parse_integer(request.args[1]);
+  return first && last && (*first < 0) == (*last < 0) && *last - *first < kShortRangeMax;
+}
 
 // Returns whether the update sets or deletes the whole key. EXPIRE deletes the key if the time has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
@@ -131,7 +141,8 @@ Response KeyDraft::perform(const Request& request, GrantList* grants, size_t rem
   if (reads_key(request.op)) {
     crdt::Replica& shown = data();
     Response response = read_value(shown, request);
-    if (&shown == &stored_) count_results(response.value.size(), response.values);
+    if (&shown == &stored_ || has_trait(request.op, op_table::kOnStringBytes))
+      count_results(response.value.size(), response.values);
     return response;
   }
   auto mutation = prepare(request, removal_limit);
@@ -146,6 +157,7 @@ bool KeyDraft::choose_buffer(const Request& request) {
     return buffer_ && buffer_->takes_expire(request, stamp());
   if (!buffer_) {
     if (request.op == Op::getrange || (is_in_extents_ && request.op != Op::pfadd)) return false;
+    if (reads_few_bits(request) && ++short_reads_ <= kUnbufferedReadsMax) return false;
     Result<StringBuffer> loaded = StringBuffer::load(data(), request);
     is_in_extents_ = loaded && loaded->is_in_extents;
     if (!loaded || (is_in_extents_ && request.op != Op::pfadd)) return false;

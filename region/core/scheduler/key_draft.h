@@ -158,7 +158,7 @@ class KeyDraft {
   uint64_t passed_ = 0;                         // the value of passed() for the layers that have been popped
   // Consecutive operations with the trait kOnStringBytes share this copy of the key's string.
   std::unique_ptr<StringBuffer> buffer_;
-  size_t loaded_bytes_ = 0;
+  size_t loaded_bytes_ = 0, short_reads_ = 0;
   // A request has found the string in extents, so the buffer is not tried again.
   bool is_in_extents_ = false;
   uint64_t first_field_expiry_ = crdt::kNever;

@@ -19,10 +19,13 @@ constexpr size_t kClaimantBytesMax = 32;
 // Returns when a read of the key may next change without a write. After concurrent writes in several regions,
 // single members, fields or increments can expire before the time that TTL reports.
 uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next) {
-  if (!data.dated()) return crdt::kNever;
-  const crdt::Life life = crdt::life_of(data, key);
+  if (!data.dated() || !crdt::check_key(key)) return crdt::kNever;
+  const crdt::KeyState state(data, key, crdt::KeyState::to_describe);
+  if (state.type() == crdt::Type::none) return crdt::kNever;
+  const uint64_t until_ms = state.deadline();
+  if (state.omitted() && state.totals().empty() && !state.has_item_rows()) return until_ms;
   // remove_expired() only computes a delta. The delta is discarded, so the key does not change.
-  return life.present ? std::min(life.until_ms, crdt::remove_expired(data, key, next).next_ms) : crdt::kNever;
+  return std::min(until_ms, crdt::remove_expired(data, key, next).next_ms);
 }
 
 // A cache may be invalidated early, so the counts of a collection can replace the walk over its items.

@@ -53,10 +53,14 @@ void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(Byte
 }
 
 void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
-                     storage::Steps& steps) {
+                     storage::Steps& steps, storage::Detail detail) {
   ensure(pending_.empty(), "a bounded walk sees what is committed");
   storage::Steps unbounded{SIZE_MAX, {}};
-  if (!store_.walk(from, to, visit, canary("steps_ignored") ? &unbounded : &steps)) met_damage(from);
+  storage::Steps* const limit = canary("steps_ignored") ? &unbounded : &steps;
+  const bool is_intact = detail == storage::Detail::rows
+                             ? store_.walk(from, to, visit, limit)
+                             : store_.skim(from, to, visit, limit, detail, crdt::is_in_journal);
+  if (!is_intact) met_damage(from);
 }
 
 void StoreRows::walk_back(BytesView from, BytesView to, const Visitor& visit) {
@@ -76,6 +80,10 @@ void StoreRows::walk_summaries(BytesView from, BytesView to, const Visitor& visi
   if (!pending_.empty()) return skim(from, to, visit);
   if (!store_.skim(from, to, visit, nullptr, storage::Detail::summaries, crdt::is_in_journal))
     met_damage(from);
+}
+
+BytesView StoreRows::view_chunk(BytesView row_key, size_t& offset) {
+  return pending_.contains(row_key) ? BytesView() : store_.view_chunk(row_key, offset);
 }
 
 void StoreRows::write(crdt::PlainRow&& row, storage::Batch& batch) {

@@ -33,9 +33,10 @@ class StoreRows final : public crdt::IndexedRows {
   void walk_back(BytesView from, BytesView to, const Visitor& visit) override;
   void skim(BytesView from, BytesView to, const Visitor& visit) override;
   void walk_summaries(BytesView from, BytesView to, const Visitor& visit) override;
+  BytesView view_chunk(BytesView row_key, size_t& offset) override;
   // Works like walk(), but is limited by `steps`. Requires that nothing has changed since the last drain().
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
-            storage::Steps& steps);
+            storage::Steps& steps, storage::Detail detail = storage::Detail::rows);
 
   // Adds one row directly to `batch`. Requires that no change waits for drain().
   void write(crdt::PlainRow&& row, storage::Batch& batch);
