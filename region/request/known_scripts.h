@@ -3,14 +3,18 @@
 // one thread. They are a cache: nothing is on disk, and the script that has not been used for longest makes
 // room.
 
+#include <algorithm>
+#include <cstdint>
 #include <list>
 #include <map>
 #include <memory>
-#include <utility>
 
 #include "crdt/base/bytes.h"
 
 namespace atolldb::region {
+
+// Says whether a script's first key has ever been outside the group of its declared keys.
+enum class FirstKey : uint8_t { unknown, as_declared, elsewhere };
 
 class KnownScripts {
  public:
@@ -23,20 +27,29 @@ class KnownScripts {
     const auto at = by_digest_.find(digest);
     if (at == by_digest_.end()) return nullptr;
     by_use_.splice(by_use_.end(), by_use_, at->second);
-    return at->second->second;
+    return at->second->source;
+  }
+  FirstKey first_key_of(BytesView digest) const {
+    const auto at = by_digest_.find(digest);
+    return at == by_digest_.end() ? FirstKey::unknown : at->second->first_key;
+  }
+  void note_first_key(BytesView digest, FirstKey seen) {
+    if (const auto at = by_digest_.find(digest); at != by_digest_.end())
+      at->second->first_key = std::max(at->second->first_key, seen);
   }
   void add(BytesView digest, BytesView text) {
     if (find(digest) != nullptr) return;
-    const auto added = by_use_.emplace(by_use_.end(), digest, std::make_shared<const Bytes>(text));
-    by_digest_.emplace(added->first, added);
+    const auto added =
+        by_use_.insert(by_use_.end(), Script{Bytes(digest), std::make_shared<const Bytes>(text)});
+    by_digest_.emplace(added->digest, added);
     bytes_ += text.size();
-    while (by_use_.size() > kCountMax || bytes_ > kBytesMax) forget(by_use_.front().first);
+    while (by_use_.size() > kCountMax || bytes_ > kBytesMax) forget(by_use_.front().digest);
   }
   void forget(BytesView digest) {
     const auto at = by_digest_.find(digest);
     if (at == by_digest_.end()) return;
     const auto script = at->second;
-    bytes_ -= script->second->size();
+    bytes_ -= script->source->size();
     by_digest_.erase(at);
     by_use_.erase(script);
   }
@@ -49,7 +62,12 @@ class KnownScripts {
   size_t bytes() const { return bytes_; }
 
  private:
-  using Scripts = std::list<std::pair<Bytes, Source>>;  // digest and text
+  struct Script {
+    Bytes digest;
+    Source source;
+    FirstKey first_key = FirstKey::unknown;
+  };
+  using Scripts = std::list<Script>;
 
   Scripts by_use_;                                    // the latest last
   std::map<BytesView, Scripts::iterator> by_digest_;  // views of the digests in the list

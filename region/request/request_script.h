@@ -102,7 +102,7 @@ class Interpreter {
     bool compiled = false;
     bool failed = false;               // An error has ended the script, so its writes must be discarded.
     std::optional<Errc> refusal = {};  // This is set if the script would not have had that error in Redis.
-    // A script without a key has tried to use this key, and has to start again at the key's coordinator.
+    // The script has ended without effect at this first key, and can start again at the key's coordinator.
     std::optional<Key> wanted = {};
   };
   // One run of a script. Its outcome does not depend on where it pauses, and it never pauses inside
@@ -135,9 +135,8 @@ inline Response response_to(Interpreter::Ran&& ran) {
   if (ran.wanted) {
     response.values = {ran.wanted->bytes()};
     response.number = ran.wanted->database();
-  } else if (ran.refusal) {
-    response.hidden = static_cast<uint32_t>(*ran.refusal);
   }
+  if (ran.refusal) response.hidden = static_cast<uint32_t>(*ran.refusal);
   return response;
 }
 

@@ -95,6 +95,7 @@ resp_lib = static_library('resp',
   'waits/commands_wait.cc',
   'waits/held_replies.cc',
   'connection/pipeline_restarts.cc',
+  'connection/pipeline_turns.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [request_dep, services_dep, rdb_dep, json_dep, openssl_dep])

@@ -114,6 +114,13 @@ std::optional<resp::Failure> Commands::why_not(const Run& run, const std::vector
   return why_not_keys(run, *command, words);
 }
 
+// Returns whether these are the script's first keys, and begin in another group of the request's database.
+bool Commands::begins_elsewhere(const Run& run, const std::vector<BytesView>& keys) const {
+  const resp::KeyScope scope(node_.placement, run.script);
+  return !run.has_used_key && !keys.empty() && scope.has_group() &&
+         session_.database == run.script.key.database() && !scope.contains({keys.front(), session_.database});
+}
+
 // A script that has no key yet may use any group, because it starts again at that group's coordinator.
 std::optional<resp::Failure> Commands::why_not_keys(const Run& run, const Command& command,
                                                     const std::vector<BytesView>& words) const {
@@ -131,6 +138,9 @@ std::optional<resp::Failure> Commands::why_not_keys(const Run& run, const Comman
   for (const BytesView key : keys) {
     if (may_move || (has_key && scope.contains({key, database}))) continue;
     const std::string what = "Script attempted to access the key '" + Bytes(key.substr(0, kWordShown));
+    if (begins_elsewhere(run, keys))
+      return scope.why_forbidden(command, keys, database)
+          .value_or(resp::cross_slot(what + "', which is not in the group that was chosen for the script"));
     if (scope.has_group()) return resp::cross_slot(what + "', which is not in the group of its first key");
     return resp::Failure(resp::ErrorCode::not_offered, what +
                                                            "', which it has not named: a script may use only "
@@ -165,7 +175,9 @@ void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words,
 
 void Commands::run_command(Run& run, const std::vector<BytesView>& words, resp::Output& out) {
   if (const auto fault = why_not(run, words)) {
-    run.budget.spend(kRefusedSteps);
+    if (run.budget.spend(kRefusedSteps) && fault->code == resp::ErrorCode::cross_slot)
+      if (const std::vector<BytesView> keys = resp::keys_of(*command_, words); begins_elsewhere(run, keys))
+        run.wanted = Key(KeyView(keys.front(), session_.database));
     return writer(out, run.protocol).error(*fault);
   }
   const Command& command = *command_;
@@ -237,6 +249,7 @@ region::Response Commands::perform(Run& run, region::Request& request, size_t pa
     return region::rejected(Errc::invalid, {});
   }
   const resp::KeyScope scope(node_.placement, run.script);
+  run.has_used_key = true;
   region::Response response;
   if (const Status allowed = scope.check(request); charge(kCommandSteps))
     response = allowed ? run.context.key->perform(request, run.budget) : region::rejected(allowed.error());

@@ -39,6 +39,7 @@ class Commands {
  private:
   std::optional<resp::Failure> why_not_keys(const Run& run, const resp::Command& command,
                                             const std::vector<BytesView>& words) const;
+  bool begins_elsewhere(const Run& run, const std::vector<BytesView>& keys) const;
   void run_command(Run& run, const std::vector<BytesView>& words, resp::Output& out);
   void end_if_refused(Run& run, const std::vector<BytesView>& words, const resp::Output& reply) const;
   void publish(Run& run, const resp::Command& command, const std::vector<BytesView>& words,

@@ -255,7 +255,6 @@ class LuaInterpreter::Execution final : public Running {
                   " MiB or than the memory that is left, or is nested too deeply, and nothing was done: "
                   "let it return less")
               .text;
-    outcome_.ran.wanted = std::move(run_.wanted);
     if (run_.undeclared_reads) run_.undeclared_reads->add_notice_to(run_.messages);
     if (!outcome_.error) pubsub::put_messages_before(outcome_.ran.reply, std::move(run_.messages));
   }
@@ -266,7 +265,8 @@ class LuaInterpreter::Execution final : public Running {
       run_.commands.writer(out, resp::Protocol::resp2).error(*error);
       outcome_.ran.reply = std::move(out).joined();
       outcome_.ran.failed = true;
-      outcome_.ran.refusal = run_.refusal;
+      if (!run_.wanted || context_.key != nullptr) outcome_.ran.refusal = run_.refusal;
+      outcome_.ran.wanted = std::move(run_.wanted);
     } else if (run_.flushed_database && owner_.on_flush_) {
       owner_.on_flush_(*run_.flushed_database, region::named_sender_of(script_));
     }

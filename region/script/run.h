@@ -27,7 +27,8 @@ struct Run {
   size_t message_bytes = 0;
   std::unique_ptr<pubsub::UndeclaredReads> undeclared_reads = {};
   std::optional<uint8_t> flushed_database = {};
-  std::optional<Key> wanted = {};    // This is the first key that a script without a key has tried to use.
+  std::optional<Key> wanted = {};  // This is the script's first key, if the run has no access to its group.
+  bool has_used_key = false;
   std::optional<Errc> refusal = {};  // The script has met an error that Redis would not have raised.
   bool has_short_read = false;       // See resp::may_destroy_unread().
   Bytes fatal_error = {};            // This error has ended the script, and pcall() could not catch it.

@@ -134,6 +134,16 @@ TEST_CASE("script groups: a user has rights by prefix, each computed key is chec
   CHECK_FALSE(access->admit({}, claiming));
 }
 
+TEST_CASE("script groups: a script leaves its declared group, the user's rights still hold", "[region]") {
+  ScriptGroups at("0");
+  at.client.node().access = access_by_prefix();
+  for (int call = 0; call < 2; ++call) {
+    CHECK(at.eval("return call('EXISTS', 'r:a')", {"w:a"}) == ":0\r\n");
+    for (const char* text : {"call('GET', 'secret')", "call('GET', 'r:a') call('SET', 'r:a', 1)"})
+      CHECK_THAT(at.eval(text, {"w:a"}), StartsWith("-NOPERM "));
+  }
+}
+
 TEST_CASE("script groups: a user has rules on commands, no coordinator ignores them", "[region]") {
   ScriptGroups at("1");
   region::SecretNumbers numbers;

@@ -125,6 +125,16 @@ TEST_CASE("order: a bulk load mixes jobs and entries, it takes only the round tr
   CHECK(std::ranges::count(f.rounds(), '|') == (is_whole ? bundles : across_groups));
 }
 
+TEST_CASE("order: a job fails while a script looks for its group, the script does not run", "[resp]") {
+  OrderFixture f;
+  f.send_lines("SET job 1\nEVAL x 0\n");
+  const auto asked = std::exchange(f.asked, {});
+  REQUIRE(asked.size() == 2);
+  f.answer(asked[1], Response{.found = true, .values = {"queue"}});
+  f.answer(asked[0], region::rejected(Errc::full, "the disk is full"));
+  CHECK(f.rounds().empty());
+}
+
 TEST_CASE("order: a bundle repeats a long script, it has one source if all nodes can share it", "[resp]") {
   const bool shares = GENERATE(false, true);
   OrderFixture f;

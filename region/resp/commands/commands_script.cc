@@ -12,6 +12,8 @@ namespace atolldb::resp {
 namespace {
 
 constexpr size_t kScriptArgumentBytesMax = 20u << 20;  // This exceeds the largest value, and fits a frame.
+// A key that contains the time can change between two runs.
+constexpr int kScriptMovesMax = 4;
 
 std::optional<Failure> too_long(BytesView text, const Node* node) {
   if (text.size() <= region::kShortScriptBytesMax) return std::nullopt;
@@ -81,17 +83,27 @@ Routine eval(Conversation& c, const Node& node) {
   if (text == nullptr)
     co_return c.reply.error(Failure(ErrorCode::no_script, "No matching script. Please use EVAL."));
   const ScriptCall script(c.words, c.database, node.placement);
-  const std::optional<BytesView> key = script.deciding_key();
-  // A script without a key runs on this node until it uses a key.
-  const bool may_move = !key && node.placement.by_slots && !c.is_in_group;
-  c.asks_again |= may_move;
+  using region::FirstKey;
+  std::optional<BytesView> key = script.deciding_key();
+  const bool learns = key && !c.is_in_group && script.may_leave_group(node);
+  // A script without a key runs on this node until it uses a key. EXEC has chosen the group of any other.
+  const bool may_move = key ? learns && c.publishes : node.placement.by_slots && !c.is_in_group;
+  const FirstKey known = key && may_move ? node.scripts->first_key_of(digest) : FirstKey::as_declared;
+  if (known == FirstKey::elsewhere) key.reset();
+  // Later commands also wait for a script's first call. Some programs send a new source with every EVAL, so
+  // EVAL delays them only if its source concatenates strings.
+  c.asks_again |=
+      (may_move && !key) || (known == FirstKey::unknown && (by_digest || text->find("..") != Bytes::npos));
   Request call = script_request(c, node, script, text, key, read_only);
   Response ran = co_await c.ask(std::move(call));
-  if (may_move && !ran.values.empty()) {
+  if (learns && (known == FirstKey::unknown || !ran.values.empty()))
+    node.scripts->note_first_key(digest, ran.values.empty() ? FirstKey::as_declared : FirstKey::elsewhere);
+  const uint8_t database = key ? c.database : static_cast<uint8_t>(ran.number);
+  for (int moves = 0; may_move && !ran.values.empty() && moves < kScriptMovesMax; ++moves) {
     Request moved = script_request(c, node, script, text, ran.values.front(), read_only);
-    moved.key.move_to(static_cast<uint8_t>(ran.number));
+    moved.key.move_to(database);
     region::arg::FirstDatabasePlusOne::set(moved, static_cast<uint8_t>(c.database + 1));
-    c.names_databases = c.awaits_turn = true;
+    c.names_databases = c.awaits_turn = c.starts_again = true;
     c.disregard_answers();
     // The request carries the user's rights. Its key only routes it, so the user need not be able to write
     // it.

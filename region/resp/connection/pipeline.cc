@@ -71,11 +71,11 @@ void Pipeline::note_input(size_t bytes, bool follows_buffered) {
 }
 
 void Pipeline::advance(std::vector<Asked>& asked) {
+  if (awaiting_turn_ > 0) take_turn(asked);  // This may end commands for which the other work waits.
   if (postponed_.any() && !replies_.is_backed_up())
     if (const auto* read = postponed_.take_due(first_slot_))
       asked.emplace_back(first_slot_, 0, Request(read->request), read->who);
   if (is_in_transaction()) run_transaction(asked);
-  if (awaiting_turn_ > 0) take_turn(asked);
 }
 
 void Pipeline::release(std::vector<Asked>& asked) {
@@ -275,17 +275,6 @@ void Pipeline::take_asked(uint32_t slot, std::vector<Asked>& asked) {
   }
 }
 
-// Scripts of different keys end in any order. Their messages leave in the order of the commands. A
-// pipelined EXEC also takes turns to pass on a large reply as fast as its client reads.
-void Pipeline::take_turn(std::vector<Asked>& asked) {
-  Conversation* first = slots_.front().run.conversation();
-  if (first == nullptr || !first->awaits_turn || (!first->output.empty() && replies_.is_backed_up())) return;
-  first->awaits_turn = false;
-  replies_.append_part(std::move(first->output));
-  --awaiting_turn_;
-  take_asked(first_slot_, asked);
-}
-
 void Pipeline::prepare(Request& request) const {
   request.r = session_.r;
   request.w = session_.w;
@@ -333,10 +322,7 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
     timer_.note_reply(slot.ticket);
     slot.run.answer(part, std::move(response), conversation->reply);
     note_cross_slot();
-    if (conversation->awaits_turn) {
-      ++awaiting_turn_;
-      return;
-    }
+    if (conversation->awaits_turn) return await_turn(slot);
     if (slot.run.is_suspended() && !try_restart(slot)) return take_asked(number, asked);
     if (barrier_ == conversation) barrier_ = nullptr;
     // The connection stays open if the later commands are redirected or refused.

@@ -169,6 +169,8 @@ class Pipeline {
   [[gnu::cold]] bool try_answer_split(uint32_t slot, uint32_t number, const Response& response,
                                       std::vector<Asked>& asked);
   void renew_holds(std::vector<Asked>& asked);
+  void await_turn(const Slot& slot);
+  std::optional<Response> refusal_of_new_start() const;
   void take_turn(std::vector<Asked>& asked);
   bool fits(const Slot& slot, const region::Response& response) const;
   bool postpones(uint32_t number, const region::Response& response);

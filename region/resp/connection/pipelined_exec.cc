@@ -54,7 +54,8 @@ std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Nod
     if (command.has(Command::kByDigest) && node.scripts->find(lower(queued.words[1])) == nullptr)
       return std::nullopt;
     if (command.has(Command::kScript) &&
-        ScriptCall(Words<Bytes>(queued.words), session.database, node.placement).is_ambiguous())
+        ScriptCall(Words<Bytes>(queued.words), session.database, node.placement)
+            .needs_probe_in_transaction(command, node))
       return std::nullopt;
     group = node.placement.group_of(*key);
   }

@@ -115,6 +115,7 @@ class Conversation {
   // If true, the coroutine publishes its script's messages. Otherwise they stay in the reply, for EXEC.
   bool publishes = false;
   bool awaits_turn = false;    // The next requests wait until all earlier commands are answered.
+  bool starts_again = false;   // The request that awaits its turn must also precede all later commands.
   uint8_t database = 0;        // the connection's database
   bool is_buffered = false;    // The command runs at the port, but writes to the drafts of locked keys.
   bool is_cut_short = false;   // A limit has kept stream entries out of the reply, without an error.

@@ -132,14 +132,15 @@ Routine run_checked(Conversation& c, const Node& node) {
   std::optional<Key> used;
   if (runs_script && (text || !command.has(Command::kByDigest))) {
     const ScriptCall script(c.words, c.database, node.placement);
-    if (script.is_ambiguous()) {
+    // A retry may reach any node, so what this node knows of the script must not choose the group.
+    if (script.may_leave_group(node)) {
       Request probe = script.request(text ? text : std::make_shared<const Bytes>(c.words[1]), std::nullopt,
                                      false, node.access->key_rights(c.who), c.grant);
       region::arg::IsRepeatable::set(probe, true);  // A retry has to find the same key, which has the record.
       const Response found = co_await c.ask(std::move(probe));
       if (c.failed(found)) co_return;
       used = script.key_found_by(found);
-      if (used) keys = script.keys_in_group_of(*used);
+      if (used && !script.declares_group_of(*used)) keys = script.keys_in_group_of(*used);
     }
   }
   Request request = call_on_keys(c, node, words, keys).next_request();

@@ -4,6 +4,7 @@
 
 #include "region/request/arguments.h"
 #include "region/request/request_transaction.h"
+#include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
 
@@ -12,6 +13,20 @@ std::optional<BytesView> ScriptCall::deciding_key() const {
   for (size_t i = 0; i < keys; ++i)
     if (!words[3 + i].empty() || !placement.by_slots) return words[3 + i];
   return std::nullopt;
+}
+
+bool ScriptCall::declares_group_of(KeyView key) const {
+  const std::optional<BytesView> declared = deciding_key();
+  return declared && placement.are_in_one_group(key, {*declared, database});
+}
+
+Bytes ScriptCall::digest(const Command& command) const {
+  return command.has(Command::kByDigest) ? lower(words[1]) : script_digest(words[1]);
+}
+
+bool ScriptCall::needs_probe_in_transaction(const Command& command, const Node& node) const {
+  return !deciding_key() || (may_leave_group(node) &&
+                             node.scripts->first_key_of(digest(command)) != region::FirstKey::as_declared);
 }
 
 Request ScriptCall::request(region::KnownScripts::Source source, std::optional<BytesView> key, bool read_only,

@@ -4,6 +4,9 @@
 // Some libraries pass numbers as keys, so the declared keys may lie in several groups. The first key that the
 // script uses then decides. A probe finds that key: it runs the script on this node until the script uses a
 // key, and has no effect.
+//
+// A script can also declare one group and use another, as with KEYS[1] .. ARGV[1]. The coordinator then ends
+// the script without effect and names the key. The node remembers that, and probes the script's later calls.
 
 #include <algorithm>
 #include <optional>
@@ -35,6 +38,15 @@ struct ScriptCall {
   bool is_ambiguous() const { return names_several_groups(placement, words, keys, database); }
   // Returns the declared key that decides the group, unless there is none or the call is ambiguous.
   std::optional<BytesView> deciding_key() const;
+  // Returns whether the script can run in another group than that of its deciding key.
+  bool may_leave_group(const Node& node) const {
+    return placement.by_slots && !placement.is_whole(database) && node.has_format_15();
+  }
+  // Returns whether the key is in the group of the deciding key.
+  bool declares_group_of(KeyView key) const;
+  Bytes digest(const Command& command) const;
+  // A transaction cannot start again, so it also probes the scripts that this node has never run.
+  bool needs_probe_in_transaction(const Command& command, const Node& node) const;
   // Without a key, the request is a probe.
   Request request(region::KnownScripts::Source source, std::optional<BytesView> key, bool read_only,
                   Bytes&& rights, const pubsub::Grant& grant) const;

@@ -87,7 +87,7 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       grant_(grant_of(node, session.who, session)),
       rights_(node.access->key_rights(session.who)),
       held_keys_(plan_, node, name_, grant_, rights_) {
-  if (plan_.scripts_to_probe().empty())
+  if (plan_.scripts_to_probe(node).empty())
     plan_steps(random);
   else
     steps_.push_back({.kind = Step::Kind::probe});

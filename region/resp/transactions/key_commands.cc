@@ -95,6 +95,7 @@ Status KeyCommands::adopt(const region::Request& transaction, region::Request& r
     const bool has_keys = region::uses_group(request);
     region::use_group(request, Bytes(region::key_rights_of(transaction)));
     if (!has_keys) region::declare_key(request, request.key);
+    if (!scope.contains(request.key)) request.key = transaction.key;
     region::name_sender(request, region::named_sender_of(transaction));
   } else if (region::uses_group(request)) {
     request.args.erase(request.args.begin(), request.args.begin() + region::kGroupArgs);

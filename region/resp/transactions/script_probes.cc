@@ -34,14 +34,15 @@ SourcesByDigest queued_sources(const TransactionPlan& plan) {
 }  // namespace
 
 // A script without keys that precedes all commands on keys runs by itself, and moves to its group.
-std::vector<uint32_t> TransactionPlan::scripts_to_probe() const {
+std::vector<uint32_t> TransactionPlan::scripts_to_probe(const Node& node) const {
   std::vector<uint32_t> scripts;
   bool follows_keys = false;
   for (uint32_t index = 0; index < commands_.size() && placement_.by_slots; ++index) {
     const Command& command = *commands_[index].command;
     if (command.has(Command::kScript) && !placement_.is_whole(database_of(index)))
-      if (const ScriptCall script = script_call_at(*this, index); !script.deciding_key()) {
-        if (!follows_keys && !script.is_ambiguous()) continue;
+      if (const ScriptCall script = script_call_at(*this, index);
+          script.needs_probe_in_transaction(command, node)) {
+        if (!follows_keys && !script.deciding_key() && !script.is_ambiguous()) continue;
         scripts.push_back(index);
       }
     follows_keys = follows_keys || !command.keys.empty();
@@ -66,12 +67,11 @@ std::vector<KeyView> TransactionPlan::keys_of(uint32_t command) const {
 // A script that is unknown, or that fails before it uses a key, gets its error when its step runs.
 Routine Execution::probe_scripts(Conversation& c) {
   SourcesByDigest sources = queued_sources(plan_);
-  const std::vector<uint32_t> scripts = plan_.scripts_to_probe();
+  const std::vector<uint32_t> scripts = plan_.scripts_to_probe(node_);
   for (const uint32_t index : scripts) {
     const Command& command = *plan_.commands()[index].command;
     const ScriptCall script = script_call_at(plan_, index);
-    const Bytes digest =
-        command.has(Command::kByDigest) ? lower(script.words[1]) : script_digest(script.words[1]);
+    const Bytes digest = script.digest(command);
     if (!sources.contains(digest)) {
       Request lookup = request_of(Op::find_scripts, {});
       lookup.args.push_back(digest);
@@ -86,7 +86,14 @@ Routine Execution::probe_scripts(Conversation& c) {
       found = co_await c.ask(std::move(probe));
       if (found.outcome != region::Outcome::done) co_return stop(Failure(found));
     }
-    plan_.place_script(index, script.key_found_by(found));
+    std::optional<Key> key = script.key_found_by(found);
+    if (script.deciding_key()) {
+      using enum region::FirstKey;
+      const bool stays = !key || script.declares_group_of(*key);
+      node_.scripts->note_first_key(digest, stays ? as_declared : elsewhere);
+      if (stays) continue;
+    }
+    plan_.place_script(index, std::move(key));
   }
   plan_steps(c.random);
 }

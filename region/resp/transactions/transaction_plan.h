@@ -94,7 +94,7 @@ class TransactionPlan {
                   const Placement& placement, bool is_lone = false);
 
   // Returns the scripts whose groups have to be found before the steps are planned.
-  std::vector<uint32_t> scripts_to_probe() const;
+  std::vector<uint32_t> scripts_to_probe(const Node& node) const;
   // Adds a script to the group of `key`, or else to the group of its first declared key.
   void place_script(uint32_t command, std::optional<Key> key);
   bool is_placed_script(uint32_t command) const { return script_keys_.contains(command); }
