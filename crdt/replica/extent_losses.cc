@@ -246,6 +246,20 @@ std::vector<ExtentLoss> ExtentLosses::at(uint64_t place) const {
   return losses;
 }
 
+std::optional<uint64_t> ExtentLosses::place_after(uint64_t place) const {
+  constexpr size_t kSlotsOfStep = 14;  // Three rounds of a walk read so many slots.
+  std::optional<uint64_t> next;
+  for (const ExtentString& string : strings_) {
+    size_t left = kSlotsOfStep;
+    string.walk(std::max(place + 1, kFirstExtentSlot), next.value_or(kLastSlot), [&](const ExtentSlot& slot) {
+      if (slot.versions.size() < 2 && --left > 0) return true;
+      next = slot.number;
+      return false;
+    });
+  }
+  return next;
+}
+
 void ExtentLosses::journal_all(Delta& delta) const {
   if (strings_.empty()) return;
   // The TTL of an orphan is unknown.

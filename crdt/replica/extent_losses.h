@@ -69,6 +69,8 @@ class ExtentLosses {
 
   bool has_any_at(uint64_t place) const;
   std::vector<ExtentLoss> at(uint64_t place) const;
+  // Returns a later place, and skips no loss. One call reads few extents. Nothing: no loss follows.
+  std::optional<uint64_t> place_after(uint64_t place) const;
   // Appends the records of all losses for an update that clears all extents.
   void journal_all(Delta& delta) const;
 

@@ -8,6 +8,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/extent_layers.h"
+#include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
 namespace {
@@ -103,10 +104,10 @@ const ExtentString::Measures& ExtentString::measures() const {
   if (measures_) return *measures_;
   ExtentSlot tail{kTailSlot};
   std::set<Dot> writers;
-  bool is_early = false;
+  DotSet missing;
   for (const uint64_t layer : layers_) {
     const Row row = key_->get(extent_row(layer, kTailSlot)).value_or(Row());
-    is_early = is_early || !key_->clock().covers(row.context);
+    if (!row.context.empty()) missing.join(minus(row.context, key_->clock()));
     for (const Live& value : row.live) {
       tail.add(extent_row(layer, kTailSlot), value);
       writers.insert(value.dot);
@@ -118,7 +119,7 @@ const ExtentString::Measures& ExtentString::measures() const {
   uint64_t end = tail.end();
   const auto lacks_root = [this](uint64_t layer) { return !root_of_layer(*key_, layer); };
   if (end > reach && !canary("gap_reads_as_zeros") &&
-      (is_early || writers.size() > 1 || !tail.versions.front().extent.bits().is_zero() ||
+      (!missing.empty() || writers.size() > 1 || !tail.versions.front().extent.bits().is_zero() ||
        (layers_.size() > 1 && std::ranges::any_of(layers_, lacks_root)))) {
     uint64_t from = end - std::min<uint64_t>(end, kValueBytesMax);
     for (const ExtentSlot::Version& version : tail.versions) from = std::min(from, version.extent.end);
@@ -128,8 +129,25 @@ const ExtentString::Measures& ExtentString::measures() const {
     return padded.versions.empty() ||
            root_of_layer(*key_, layer).value_or(Live()).dot == padded.versions.front().dot;
   };
+  const bool is_early = !key_->replica().lost_tails().covers(missing);
   return measures_.emplace(Measures{std::max(reach, end), !writers.empty(), end < tail.end(),
                                     is_early && std::ranges::none_of(layers_, has_first_reach)});
+}
+
+DotSet Replica::awaited_tails(const DotSet& among) const {
+  DotSet awaited;
+  if (canary("lost_tail_awaited")) return awaited;
+  Bytes bytes;
+  for (const auto& waiting : waiting_.rows()) {
+    const RowName name = name_in(waiting.first);
+    if (name.tag != RowTag::extent || slot_in(name.id) != kTailSlot || !rows_.get(waiting.first, bytes))
+      continue;
+    const Row row = decode_stored(name, bytes);
+    if (!row.live.empty() &&
+        std::ranges::all_of(row.live, [&among](const Live& l) { return among.contains(l.dot); }))
+      awaited.join(minus(minus(row.context, clock_), lost_tails_));
+  }
+  return awaited;
 }
 
 uint64_t ExtentString::first_gap(uint64_t from, uint64_t to) const {
@@ -236,6 +254,11 @@ KeyState with_expanded_heads(const KeyState& key, uint64_t bytes_max) {
     insert_sorted(expanded.string().live, std::move(value));
   }
   return expanded;
+}
+
+bool fits_one_value(const KeyState& key) {
+  const std::optional<ExtentString> string = ExtentString::shown_by(key);
+  return string && string->length() <= kValueBytesMax;
 }
 
 Type dumped_type(const KeyState& key) {

@@ -88,6 +88,8 @@ KeyState with_expanded_heads(const KeyState& key, uint64_t bytes_max = kValueByt
 
 // -- Dumps and the change feed
 
+// Returns whether the key shows a string in extents that one value can hold.
+bool fits_one_value(const KeyState& key);
 // Returns the key's type, or Type::extents for a string in extents that is not small.
 Type dumped_type(const KeyState& key);
 // These return a slot as a row whose subject and value are those of its item (crdt/deltas/extent_items.h).

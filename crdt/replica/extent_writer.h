@@ -28,6 +28,7 @@ class ExtentWriter {
 
   uint64_t layer() const { return layer_; }
   uint64_t length() const { return length_; }
+  Status check_arrived() const { return stored_.check_arrived(); }
   // The bytes behind the string's end are zeros.
   Bytes read(uint64_t offset, size_t count);
   // Makes the string at least this long.

@@ -15,9 +15,15 @@ struct DumpedKey {
   std::vector<Piece> pieces;  // without their hashes
   Bytes next;                 // the position at which the key goes on; empty: that was all
 };
+enum class DumpForm : uint8_t {
+  all,
+  whole_strings,   // A string in extents is one value, if it fits.
+  without_losses,  // No piece has the state `lost`.
+};
 // Reads the key from the position `from`, or from its beginning if that is empty. One call returns at most
 // kPieceItemsMax items, and ends with the first item that takes it to 256 KiB. Errc::invalid.
-Result<DumpedKey> dump_key(const Replica& replica, KeyView name, BytesView from);
+Result<DumpedKey> dump_key(const Replica& replica, KeyView name, BytesView from,
+                           DumpForm form = DumpForm::all);
 
 // Returns what dump_key() would return if this row were the key's only one. Nothing: only dump_key() can
 // tell. Most keys are one row with one value, and need no look-up this way.

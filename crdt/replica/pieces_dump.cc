@@ -3,7 +3,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/replica/data_type.h"
-#include "crdt/replica/extent_string.h"
+#include "crdt/replica/extent_losses.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
@@ -18,8 +18,10 @@ constexpr size_t kBytesOfExpiredField = 64;
 
 // A key is dumped in stages: first its string and collections, numbered by their Type, and then its journal.
 // The collections of one type share a stage, so their row ids must ascend from one collection to the next.
-// The hidden versions of a list come just before the journal. A large string in extents has the stage 0.
-constexpr uint8_t kJournalStage = UINT8_MAX, kVersionsStage = kJournalStage - 1;
+// Lost extents and the hidden versions of a list precede the journal. A large string in extents has the stage
+// 0.
+constexpr uint8_t kJournalStage = UINT8_MAX, kVersionsStage = kJournalStage - 1,
+                  kLossesStage = kJournalStage - 2;
 
 struct DumpPosition {
   static constexpr size_t kSkipBytes = 4, kBytes = 1 + sizeof(RowId) + kSkipBytes;
@@ -52,16 +54,21 @@ size_t bytes_in(const PieceItem& item) {
 
 class KeyDump {
  public:
-  KeyDump(const Replica& replica, KeyView name, const DumpPosition& from)
-      : key_(replica, name, KeyState::to_read), from_(from), until_ms_(to_piece_time(key_.deadline())) {}
+  KeyDump(const Replica& replica, KeyView name, const DumpPosition& from, DumpForm form)
+      : key_(replica, name, KeyState::to_read),
+        form_(form),
+        from_(from),
+        until_ms_(to_piece_time(key_.deadline())) {}
 
   DumpedKey read() {
     if (shown_type_ == Type::extents && is_due(0)) read_extents();
     if (key_.has_value() && is_due(static_cast<uint8_t>(Type::string))) read_value();
     for (const Collection& collection : kCollections)
       if (is_due(static_cast<uint8_t>(collection.type)) && key_.holds(collection)) read_items(collection);
+    const bool has_losses = form_ != DumpForm::without_losses;
+    if (has_losses && is_due(kLossesStage)) read_lost_extents();
     if (key_.type() == Type::list && is_due(kVersionsStage)) read_hidden_versions();
-    if (is_due(kJournalStage)) read_journal();
+    if (has_losses && is_due(kJournalStage)) read_journal();
     for (Piece& piece : out_.pieces)
       if (piece.state == Piece::State::shown) piece_type(key_.type()).finish_dump(key_.replica(), piece);
     return std::move(out_);
@@ -134,7 +141,9 @@ class KeyDump {
 
   // The other values of a string in extents are dumped as hidden.
   void read_value() {
-    Row row = piece_type(Type::string).held(key_, string_row());
+    const PieceType& type = piece_type(Type::string);
+    Row row =
+        is_expanded_ ? type.held(with_expanded_heads(key_), string_row()) : type.held(key_, string_row());
     if (shown_type_ == Type::extents)
       std::erase_if(row.live, [this](const Live& l) { return l.dot == winning_head(key_.string())->dot; });
     if (!row.live.empty()) add_row(Type::string, {}, std::move(row));
@@ -180,6 +189,24 @@ class KeyDump {
     add(begin_piece(type_of(lost.row), Piece::State::lost, to_piece_time(lost.until_ms)), std::move(item));
   }
 
+  // These losses move to the journal only with a later write.
+  void read_lost_extents() {
+    constexpr size_t kItemsOfPlace = 4;  // This bounds the search of one call.
+    const ExtentLosses losses(key_);
+    size_t done = from_.stage == kLossesStage ? from_.skip : 0;
+    for (std::optional place = std::min(slot_in(first_row_of(kLossesStage)), kLastSlot); place;
+         place = losses.place_after(*place)) {
+      DumpPosition position{kLossesStage, extent_row(0, *place).id, std::exchange(done, 0)};
+      if (*place != kReachSlot && !make_room(position)) return;
+      for (const std::vector<ExtentLoss> found = losses.at(*place); position.skip < found.size();
+           ++position.skip) {
+        if (!make_room(position)) return;
+        add_lost(lost_conflict(found[position.skip].record(), {}));
+      }
+      if (*place != kReachSlot) items_ += kItemsOfPlace;
+    }
+  }
+
   void read_journal() {
     const RowName first{RowTag::journal, first_row_of(kJournalStage)};
     const auto visit = [&](BytesView row_key, BytesView bytes) {
@@ -197,7 +224,9 @@ class KeyDump {
   }
 
   const KeyState key_;
-  const Type shown_type_ = dumped_type(key_);
+  const DumpForm form_;
+  const bool is_expanded_ = form_ == DumpForm::whole_strings && fits_one_value(key_);
+  const Type shown_type_ = is_expanded_ ? Type::string : dumped_type(key_);
   const DumpPosition from_;
   const uint64_t until_ms_;
   DumpedKey out_;
@@ -208,10 +237,10 @@ class KeyDump {
 
 }  // namespace
 
-Result<DumpedKey> dump_key(const Replica& replica, KeyView name, BytesView from) {
+Result<DumpedKey> dump_key(const Replica& replica, KeyView name, BytesView from, DumpForm form) {
   if (!from.empty() && from.size() != DumpPosition::kBytes)
     return {Errc::invalid, "the cursor is not from a dump of this key"};
-  return KeyDump(replica, name, DumpPosition::decode(from)).read();
+  return KeyDump(replica, name, DumpPosition::decode(from), form).read();
 }
 
 KeySnapshot::KeySnapshot(const Replica& replica, KeyView key)

@@ -169,6 +169,14 @@ class Replica {
   bool waits_for_retired() const;
   void strip_retired(size_t rows_max);
 
+  // No region has these updates of strings in extents, so no read waits for them (rule 84). Checkpoints omit
+  // this state.
+  const DotSet& lost_tails() const { return lost_tails_; }
+  // Returns the other missing updates that tails have replaced. It ignores tails that are not `among` these.
+  DotSet awaited_tails(const DotSet& among) const;
+  // Requires: this replica has every update that any region held after it had received `seen`.
+  void give_up_tails(const DotSet& seen) { lost_tails_.join(awaited_tails(seen)); }
+
   // -- Floors (docs/internals/replication.md, rule 40). A floor is one version vector entry for a node's
   // finished incarnations. It is *stable* once all updates that had not seen it are here; the counter totals
   // of those incarnations may then be combined. Note the stable floors again after restore().
@@ -346,7 +354,7 @@ class Replica {
   DotSet clock_;
   WaitingRows waiting_;
   std::vector<NodeNumber> retired_;  // sorted
-  DotSet stable_floors_;
+  DotSet stable_floors_, lost_tails_;
   Sweeps sweeps_;
   mutable ReadTime time_;
   std::unique_ptr<Remembered> remembered_;  // This cache is dropped when any row changes.

@@ -223,12 +223,13 @@ bool Removals::strip_retired() {
 void Removals::look_for_retired() {
   next_retired_ = node_.now.monotonic + kAskForHorizonEvery;
   const std::vector<NodeNumber> given_up = node_.revision.given_up_nodes(node_.revision.number);
-  if (given_up.empty()) return;
   for (const auto& [id, partition] : partitions_) {
     const crdt::Replica& data = partition->data();
     const bool is_told =
         std::ranges::all_of(given_up, [&](NodeNumber node) { return data.is_retired(node); });
-    if (!is_told && partition->is_member() && (data.dated() || !data.is_quiet())) ask_for_horizon(*partition);
+    const bool awaits_tails = !data.is_quiet() && !data.awaited_tails(data.clock()).empty();  // rule 84
+    const bool waits = awaits_tails || (!is_told && (data.dated() || !data.is_quiet()));
+    if (waits && partition->is_member()) ask_for_horizon(*partition);
     if (data.waits_for_retired()) stripping_.insert(id);
   }
 }

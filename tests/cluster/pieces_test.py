@@ -2,6 +2,7 @@
 """Strings in pieces: their commands against Valkey, their costs, their way through files and the change feed, and
 concurrent writes over a real cut between two regions (rule 84)."""
 
+import base64
 import json
 import os
 import random
@@ -149,6 +150,21 @@ class Pieces(BackupTest):
                           ["SET", "bits", bytes(5000) + b"@" + bytes(4999)]])
         self.assertTrue(found == [exported()] * 2)
 
+    def test_an_exported_string_has_its_siblings_and_its_latest_timestamp(self):
+        eu, us = self.start("eu,us")
+        eu.call("APPEND", "log", "x" * 6000)
+        self.cluster.atoll("digest", "--wait", "100")
+        self.cluster.cut("eu", "us")
+        us.call("SET", "log", "loser")
+        for _ in range(20):
+            eu.call("SETRANGE", "log", 6000, "y")
+        self.cluster.heal()
+        self.cluster.atoll("digest", "--wait", "100")
+        line, = map(json.loads, self.tool("export").splitlines())
+        sibling, = line["siblings"]
+        self.assertEqual({line["value"], sibling["value"]}, {"x" * 6000 + "y", "loser"})
+        self.assertGreaterEqual(int(line["stamp"]), int(sibling["stamp"]))
+
     def test_feed_readers_get_whole_strings_unless_they_ask_for_pieces(self):
         client, = self.start()
         client.call("APPEND", "log", "x" * 6000)
@@ -231,6 +247,11 @@ class Pieces(BackupTest):
         for client in (eu, us):
             self.assertEqual(pipeline(client, [["BITCOUNT", "users"], ["GET", "old"], ["GET", "gone"], ["DBSIZE"],
                                                ["GETRANGE", "log", len(TEXT), -1]]), [200, b"\x3c", b"A", 4, b"eu"])
+        self.tool("backup", "--to", self.path("backup"))
+        for source in ([], ["--from", self.path("backup")]):
+            lines = [json.loads(line) for line in self.tool("export", "--prefix", "log", *source).splitlines()]
+            self.assertEqual([one.get("state") for one in lines], [None, "lost"])
+            self.assertIn(b"from us", base64.b64decode(lines[1]["value"]["base64"]))
         self.cluster.atoll("conflicts", "drop", "--yes", ids["log"])
         self.assertEqual(conflicts(), {})
 

@@ -17,15 +17,18 @@ SCENARIOS = {"bits": (2, 3, "", ("flip 0", "flip 1", "delete")),
              "appends": (2, 4, "append 1", ("append 1", "append 3", "overwrite")),
              "deletes": (2, 4, "append 3", ("append 1", "delete", "set", "collect", "drop")),
              "third region": (3, 3, "append 1", ("append 3", "delete", "collect")),
-             "overtaken bits": (3, 5, "flip 0", ("in turn",))}
-TURNS = {1: (0, "flip 1"), 2: (1, "flip 2"), 3: (2, "delete"), 4: (2, "collect")}
+             "overtaken bits": (3, 5, "flip 0", ("in turn",)),
+             "padding": (3, 4, "append 1", ("padding in turn",))}
+TURNS = {"in turn": {1: (0, "flip 1"), 2: (1, "flip 2"), 3: (2, "delete"), 4: (2, "collect")},
+         "padding in turn": {1: (1, "append 3"), 2: (2, "pad"), 3: (0, "patch")}}
 MUTATIONS = {"only the winning sibling is read": "bits", "only the winning head is read": "bits",
              "regions share a lane": "bits", "the longest tail wins": "appends",
              "losing lines are not journalled": "appends", "a tail wins without its bytes": "appends",
              "a change keeps its head": "deletes", "a change keeps losing values": "deletes",
              "a delete clears the layer": "deletes", "layers are collected at once": "deletes",
              "a head needs no root": "deletes", "deleted lines keep their rank": "deletes",
-             "gaps are shown": "third region", "unseen changes are dropped": "overtaken bits"}
+             "gaps are shown": "third region", "unseen changes are dropped": "overtaken bits",
+             "a write builds on padding": "padding"}
 Counts = Dict[Tuple[int, int], int]  # The key is a lane and a bit.
 
 
@@ -95,11 +98,13 @@ class View:
         return max((v for v in self.shown if v.slot == slot), default=Value(0),
                    key=lambda v: (-demotes * self.deletes_of(v), v.cells if by_length else v.line)).cells
 
+    def awaits_tail(self) -> bool:
+        return any(v.slot == TAIL and v.dot not in self.clock for v in self.removed)
+
     def log(self) -> Tuple[int, ...]:
         """Gaps are searched only if tails compete, or if a replaced tail has not arrived."""
         log = tuple((self.cells(at // 2) + (ZERO, ZERO))[at % 2] for at in range(sum(self.cells(TAIL))))
-        is_unsettled = sum(v.slot == TAIL for v in self.shown) > 1 or any(
-            v.slot == TAIL and v.dot not in self.clock for v in self.removed)
+        is_unsettled = sum(v.slot == TAIL for v in self.shown) > 1 or self.awaits_tail()
         return log[:(log + (ZERO,)).index(ZERO)] if is_unsettled and self.mutation != "gaps are shown" else log
 
     def replace(self, update: Update, kept: FrozenSet[int] = frozenset()) -> Update:
@@ -159,6 +164,12 @@ class View:
             yield self.write_end(update, len(self.log()), int(number))
         elif kind == "overwrite" and len(self.log()) % 2:
             yield self.write_end(update, len(self.log()) - 1, 1)
+        elif kind == "pad" and len(self.log()) == 4:  # The string grows behind its two full extents.
+            yield self.write(update, [Value(TAIL)])
+        elif kind == "patch" and any(u.kind == "pad" for u in self.region):
+            if not self.awaits_tail() or self.mutation == "a write builds on padding":
+                cells = ((self.cells(1) + (ZERO,))[0], update.dot)
+                yield self.write(update, [Value(1, (3 - update.region, update.dot), cells)])
         elif kind == "set" or (kind == "delete" and self.siblings):
             cleared = self.live if self.mutation == "a delete clears the layer" else []
             yield self.replace(update._replace(family=update.dot, removed=frozenset(cleared)))
@@ -169,6 +180,7 @@ class View:
         require(ZERO not in self.log(), "a read shows bytes that nobody has written")
         if any(u.seen - self.clock for u in self.region):
             return
+        require(ZERO not in self.cells(1), "padding has replaced appended bytes")
         kinds = {u.kind for u in self.region}
         deleted = {dot for u in self.region if u.kind in ("delete", "set", "overwrite") for dot in u.seen}
         journal = {dot for u in self.region for dot in u.journal}
@@ -203,7 +215,7 @@ def check(scenario: str, mutation: str) -> None:
             view = views[region]
             steps = {f"receive from {u.region}": u for u in reversed(everything) if u not in region}
             for operation in operations if dot < updates_max + (DEEPER and scenario != "deletes") else ():
-                where, name = TURNS.get(dot, (-1, "")) if operation == "in turn" else (at, operation)
+                where, name = TURNS[operation].get(dot, (-1, "")) if operation in TURNS else (at, operation)
                 steps.update({name: u for u in view.run(Update(dot, at, view.clock), name, state) if where == at})
             for name, update in steps.items():
                 yield f"{name} in {at}", (*state[:at], region | {update}, *state[at + 1:])

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "tests/sim/extent_regions.h"
+#include "tests/sim/extent_story.h"
 
 namespace atolldb::sim {
 namespace {
@@ -139,6 +140,22 @@ class ExtentHistory : ExtentRegions {
              "a padded string cannot be copied after its changes have arrived");
     }
   }
+  void write_meets_padding() {
+    for (const Request& write : {of(Op::setrange, "?", 5010), bit(40'080), of(Op::set, "new"), of(Op::del)}) {
+      race({of(Op::del), of(Op::append, base_)}, {}, {});
+      run(1, {of(Op::append, "late")});
+      deliver(2);
+      run(2, {of(Op::setrange, "!", 9000)});
+      overtake(0);
+      run(0, {write});
+      const bool replaces = write.op == Op::set || write.op == Op::del;
+      const bool is_readable = read(of(Op::get)).outcome == region::Outcome::done;
+      expect(!replaces || (is_readable && value() == write.value), "a padded string cannot be replaced");
+      settle();
+      expect(replaces || (value().starts_with(base_ + "late") && conflicts().empty()),
+             "padding wins against an APPEND");
+    }
+  }
   void busy_rivals_agree() {
     for (const size_t at : {0, 1}) run(at, {of(Op::set, std::to_string(at)), bit(100)});
     for (uint64_t round = 0; round < 6; ++round)
@@ -259,10 +276,13 @@ class ExtentHistory : ExtentRegions {
     race({of(Op::append, base_)}, {of(Op::append, Bytes(100'000, 'A'))},
          {of(Op::append, Bytes(size_t{9} << 20, 'B'))});
     expect(conflicts().size() == 2, "a run of lost extents is not one conflict");
+    expect_losses_in_dump();
     run(0, {of(Op::del)});
     int64_t kept = 0;
     for (const crdt::Conflict& conflict : conflicts()) kept += std::ranges::count(conflict.value, 'B');
     expect(kept == 9 << 20 && conflicts().size() == 2, "the journal lacks a part of a large APPEND");
+    for (const Op op : {Op::get, Op::type, Op::pieces})
+      expect(bytes_read_by(of(op)) < 10'000, "a command reads the journal");
   }
   void large_loss_is_counted() {
     race({}, {of(Op::append, Bytes(crdt::kValueBytesMax, 'A')), of(Op::append, "latest")},
@@ -280,11 +300,7 @@ class ExtentHistory : ExtentRegions {
       run(0, {write, expire(1000)});
       expect(bytes_sent() < 2 * crdt::kExtentBytes, "an update has more than it touches");
     }
-    size_t bytes_read = 0;
-    crdt::Draft metered(sites_[0].data, "k", sites_[0].next, crdt::DotSharing::within_rows,
-                        [&bytes_read](BytesView row, bool) { return (bytes_read += row.size()) < SIZE_MAX; });
-    expect(region::read_value(metered.data(), bit_request("k", 800'000, {})).values.at(0) == "1" &&
-               bytes_read < 3 * crdt::kExtentBytes,
+    expect(has_bit(800'000, 0) && bytes_read_by(bit_request("k", 800'000, {})) < 3 * crdt::kExtentBytes,
            "GETBIT reads more than it touches");
   }
   void older_nodes_get_whole_strings() {
@@ -317,6 +333,10 @@ class ExtentHistory : ExtentRegions {
       world.run_for(Duration::millis(20));
     }
     expect(is_collected(), "a node with a full disk keeps a retired layer");
+  }
+
+  void nodes_wait_for_bytes() {
+    for (const bool loses_bytes : {false, true}) check_readers_of_padding(loses_bytes);
   }
 
   // -- Random histories
@@ -439,6 +459,7 @@ class ExtentHistory : ExtentRegions {
       if (const auto all = dice_.chance(1, 5) ? conflicts(at) : std::vector<crdt::Conflict>(); !all.empty())
         dice_.chance(1, 2) ? restore(at, all[dice_.below(all.size())]) : drop(at, all.back());
     }
+    expect_losses_in_dump();
     race({}, {of(Op::set, "last")}, {});
     expect(layers() == 0 && value() == "last", "SET leaves extents");
   }
@@ -532,7 +553,9 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::nodes_collect_layers,
                                 &H::large_appends_meet,
                                 &H::large_loss_is_counted,
-                                &H::copy_meets_padding};
+                                &H::copy_meets_padding,
+                                &H::write_meets_padding,
+                                &H::nodes_wait_for_bytes};
   constexpr std::array kHistories{&H::writes_in_turn, &H::concurrent_bits, &H::concurrent_appends,
                                   &H::appends_and_deletes, &H::anything};
   const auto run =

@@ -147,6 +147,26 @@ class ExtentRegions {
     return std::ranges::any_of(
         conflicts(), [text](const crdt::Conflict& one) { return one.value.find(text) != Bytes::npos; });
   }
+  size_t bytes_read_by(const Request& request) {
+    size_t bytes = 0;
+    crdt::Draft metered(sites_[0].data, "k", sites_[0].next, crdt::DotSharing::within_rows,
+                        [&bytes](BytesView row, bool) { return (bytes += row.size()) < SIZE_MAX; });
+    region::read_value(metered.data(), request);
+    return bytes;
+  }
+  void expect_losses_in_dump() {
+    std::vector<Bytes> dumped;
+    crdt::DumpedKey page;
+    do {
+      page = *crdt::dump_key(sites_[0].data, "k", page.next);
+      for (crdt::Piece& piece : page.pieces)
+        if (piece.state == crdt::Piece::State::lost && piece.kind == crdt::Piece::Kind::string)
+          dumped.push_back(std::move(piece.items.front().values.front().value));
+    } while (!page.next.empty());
+    for (const crdt::Conflict& one : conflicts())
+      expect(one.row != crdt::RowTag::extent || std::ranges::count(dumped, one.value) > 0,
+             "a dump lacks lost extents");
+  }
   void restore(size_t at, const crdt::Conflict& conflict) {
     const crdt::Hlc stamp = tick();
     auto write = crdt::write_back(sites_[at].data, "k", conflict, {}, sites_[at].next, stamp);

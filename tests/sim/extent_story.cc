@@ -6,6 +6,7 @@
 #include "crdt/deltas/extent_items.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_conflict.h"
+#include "region/services/feed/changes.h"
 #include "tests/sim/extent_history.h"
 #include "tests/sim/run.h"
 #include "tests/sim/stage.h"
@@ -220,7 +221,57 @@ class ExtentStory {
   Verdict verdict_{"extents"};
 };
 
+size_t count_served(World& world, uint32_t machine, const std::vector<Request>& reads) {
+  const auto served = std::make_shared<size_t>();
+  for (Request read : reads)
+    world.request(machine, std::move(read), [served](const Response* response) {
+      if (response != nullptr && response->outcome == Outcome::done) ++*served;
+    });
+  world.run_for(Duration::seconds(1));
+  return *served;
+}
+
 }  // namespace
+
+void check_readers_of_padding(bool loses_bytes) {
+  WorldOptions options = Stage::options(1, 3, 1);
+  options.partitions = 1;
+  options.feed_bytes_max = 1U << 20;
+  Stage stage(options);
+  World& world = stage.world;
+  const auto write = [&](uint32_t machine, Op op, Bytes value, int64_t offset) {
+    Request request{.op = op, .key = Key("k"), .value = std::move(value)};
+    request.amount = offset;
+    stage.call(machine, std::move(request));
+    world.run_for(Duration::millis(500));
+  };
+  write(0, Op::append, Bytes(5000, '.'), 0);
+  std::vector<Request> reads{{.op = Op::get, .key = Key("k")}};
+  for (const bool whole_strings : {false, true}) {
+    const Key reader = region::routing_keys(world.topology().placement, 0, whole_strings).front();
+    const Bytes cursor = region::change_page_of(stage.call(2, region::changes_request(reader, {})))->cursor;
+    reads.push_back(region::changes_request(reader, {.cursor = cursor}));
+    reads.push_back(region::dump_request(reader, {}));
+  }
+  world.cut(1, 2);
+  write(1, Op::append, "late", 0);
+  world.kill(1, false);
+  write(0, Op::setrange, "!", 9000);
+  const size_t served = count_served(world, 2, reads);
+  expect(served == 0, std::to_string(served) + " readers get padding in the place of an APPEND");
+  if (loses_bytes) {
+    world.kill(0, false);
+    world.join(1, 2);
+    for (const uint32_t machine : {0U, 1U}) {
+      world.wipe(machine);
+      world.start(machine);
+    }
+  }
+  for (int seconds = 0; count_served(world, 2, reads) < reads.size(); ++seconds)
+    expect(seconds < 300, loses_bytes ? "readers wait for lost bytes" : "readers wait for an absent region");
+  expect(loses_bytes || stage.call(2, Request(reads.front())).value.substr(5000, 4) == "late",
+         "padding stays");
+}
 
 std::function<Verdict()> begin_extent_story(World& world, const Plan& plan) {
   return [story = std::make_shared<ExtentStory>(world, plan)] { return story->finish(); };

@@ -19,4 +19,8 @@ namespace atolldb::sim {
 // ended.
 std::function<Verdict()> begin_extent_story(World& world, const Plan& plan);
 
+// Lets padding overtake an APPEND on whole nodes. Throws unless dumps and the feed wait until the appended
+// bytes have arrived, or are known to be lost with all their disks.
+void check_readers_of_padding(bool loses_bytes);
+
 }  // namespace atolldb::sim

@@ -37,6 +37,10 @@ class ObservedStore final : public storage::Store {
   bool walk(BytesView from, BytesView to, const RowVisitor& visit, storage::Steps* steps) override {
     return inner_->walk(from, to, visit, steps);
   }
+  bool skim(BytesView from, BytesView to, const RowVisitor& visit, storage::Steps* steps,
+            storage::Detail detail, storage::RowKeyTest is_unneeded) override {
+    return inner_->skim(from, to, visit, steps, detail, is_unneeded);
+  }
   bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) override {
     return inner_->walk_back(from, to, visit);
   }

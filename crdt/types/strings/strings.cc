@@ -108,7 +108,8 @@ bool needs_extents(BytesView value, uint64_t end) {
 }
 
 Status open_in_extents(const KeyState& key, ExtentWriter& writer) {
-  if (winning_head(key.string()) != nullptr) return ok();
+  if (winning_head(key.string()) != nullptr)
+    return canary("write_builds_on_padding") ? ok() : writer.check_arrived();
   KeyState copy = key;
   Result<Bytes> value = take_value(copy);
   if (!value) return value.error();

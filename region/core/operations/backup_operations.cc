@@ -98,12 +98,10 @@ Status check_string_arrived(const crdt::Replica& data, KeyView name) {
 Status check_padding(const crdt::Replica& data, const crdt::DumpedKey& dumped) {
   if (dumped.pieces.empty()) return ok();
   const crdt::Piece& piece = dumped.pieces.front();
-  const auto is_small_with_zeros = [](const crdt::PieceValue& one) {
-    return one.value.size() <= crdt::kWholeStringBytesMax && one.value.find('\0') != Bytes::npos;
-  };
-  const bool may_be_padded = piece.kind == crdt::Piece::Kind::extents ||
-                             (piece.kind == crdt::Piece::Kind::string &&
-                              std::ranges::any_of(piece.items.front().values, is_small_with_zeros));
+  const auto has_zeros = [](const crdt::PieceValue& one) { return one.value.find('\0') != Bytes::npos; };
+  const bool may_be_padded =
+      piece.kind == crdt::Piece::Kind::extents ||
+      (piece.kind == crdt::Piece::Kind::string && std::ranges::any_of(piece.items.front().values, has_zeros));
   return may_be_padded ? check_string_arrived(data, piece.key) : ok();
 }
 
@@ -226,7 +224,7 @@ class DumpWalk {
   void look_up_again() { look_up_whole(std::exchange(single_row_, std::nullopt)->key); }
   void look_up_whole(KeyView key) {
     work_ += kWorkOfLookUp;
-    auto dumped = crdt::dump_key(data_, key, {});
+    auto dumped = crdt::dump_key(data_, key, {}, form_);
     ensure(dumped.has_value(), "every key has a beginning");
     if (Status arrived = check_padding(data_, *dumped); !arrived) {
       arrived_ = std::move(arrived);
@@ -235,28 +233,14 @@ class DumpWalk {
         arrived_ = Status(Errc::not_found, "the dump's snapshot lacks a change: read the partition again");
       return;
     }
-    if (!dumped->pieces.empty() && dumped->pieces.front().kind == crdt::Piece::Kind::extents &&
-        !reads_extents(reader_))
-      make_whole(key, *dumped);
     if (!dumped->next.empty() && frozen_ == nullptr) open_snapshot(key);
     add(key, std::move(*dumped));
-  }
-
-  // The result lacks the hidden and lost values, which no restore writes.
-  void make_whole(KeyView name, crdt::DumpedKey& dumped) const {
-    const crdt::KeyState key(data_, name, crdt::KeyState::to_read);
-    if (!fits_one_value(key)) return;
-    dumped.next.clear();
-    dumped.pieces.resize(1);
-    dumped.pieces.front().kind = crdt::Piece::Kind::string;
-    dumped.pieces.front().items = {
-        crdt::piece_type(crdt::Type::string).content_of(row_of_whole_string(key), name).item};
   }
 
   // Continues a large key from its snapshot. The page ends with this key, as a page names only one snapshot.
   Status go_on_with(KeyView key, BytesView within) {
     if (frozen_ != nullptr) {
-      auto dumped = crdt::dump_key(data_, key, within);
+      auto dumped = crdt::dump_key(data_, key, within, form_);
       if (!dumped) return dumped.error();
       add(key, std::move(*dumped));
       return ok();
@@ -268,7 +252,7 @@ class DumpWalk {
       snapshot = &open_snapshot(key);
     }
     name_in_page(*snapshot);
-    auto dumped = crdt::dump_key(snapshot->rows.data(), key, within);
+    auto dumped = crdt::dump_key(snapshot->rows.data(), key, within, form_);
     partition_.data().note_passed(snapshot->rows.data().passed());
     if (!dumped || dumped->next.empty()) snapshots.close(prefix_, reader_);
     if (!dumped) return dumped.error();
@@ -325,6 +309,7 @@ class DumpWalk {
   PartitionSnapshot* const frozen_;  // If this is null, the page shows the current rows.
   const crdt::Replica& data_;
   const KeyView reader_;
+  const crdt::DumpForm form_ = reads_extents(reader_) ? crdt::DumpForm::all : crdt::DumpForm::whole_strings;
   const DumpQuery& query_;
   const size_t factor_, work_max_;
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
@@ -407,12 +392,12 @@ Status check_is_not_merging(const Partition& partition) {
 }
 
 Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
-  auto dumped = crdt::dump_key(data, request.key, request.args.empty() ? BytesView() : request.args.front());
+  auto dumped = crdt::dump_key(data, request.key, request.args.empty() ? BytesView() : request.args.front(),
+                               crdt::DumpForm::without_losses);
   if (!dumped) return rejected(dumped.error());
   if (const Status arrived = check_padding(data, *dumped); !arrived) return rejected(arrived.error());
   Response page{.value = std::move(dumped->next)};
   for (crdt::Piece& piece : dumped->pieces) {
-    if (piece.state == crdt::Piece::State::lost) page.value.clear();  // The journal comes last.
     if (piece.state != crdt::Piece::State::shown) continue;
     piece.key = Key();
     keep_shown_values(piece, 0);

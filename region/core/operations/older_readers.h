@@ -13,11 +13,6 @@ inline bool reads_extents(KeyView reader) {
          !reader.starts_with("atoll:feed:");
 }
 
-inline bool fits_one_value(const crdt::KeyState& key) {
-  const auto string = crdt::ExtentString::shown_by(key);
-  return string && string->length() <= crdt::kValueBytesMax;
-}
-
 inline crdt::Row row_of_whole_string(const crdt::KeyState& key) {
   return crdt::piece_type(crdt::Type::string).held(crdt::with_expanded_heads(key), crdt::string_row());
 }

@@ -87,6 +87,7 @@ void Horizons::finish() {
   if (!term_.partition.note_horizon(found.seen, found.issued, term_.partition.commits.committed())) return;
   if (round_->lets_totals_fold) term_.partition.data().note_stable_floors(crdt::floors_of(found.seen));
   round_.reset();
+  term_.partition.data().give_up_tails(found.seen);
   term_.partition.retire_given_up(found.revision, found.issued);
   for (const Follower& follower : term_.quorum.followers())
     if (term_.node.peers.up(follower.node)) term_.work.out.send(follower.node, found);

@@ -150,7 +150,7 @@ class Pages {
   const Selection& selection_;
   Meter& meter_;
   const DumpOptions& options_;
-  const std::vector<Key> routing_keys_ = own_routing_keys(cluster_);
+  const std::vector<Key> routing_keys_ = own_routing_keys(cluster_, options_.whole_strings);
   const bool at_one_moment_ = options_.keeps_groups && cluster_.topology().placement.by_slots;
   Calls calls_;
   std::vector<std::optional<region::Response>> slots_;

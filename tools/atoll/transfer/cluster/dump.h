@@ -18,6 +18,7 @@ struct DumpOptions {
   uint32_t first_partition = 0, end_partition = UINT32_MAX;  // Only this half-open range is read.
   // Each page occupies its coordinator's event loop, so more pages in flight delay other clients.
   uint32_t partitions_in_flight = 3;
+  bool whole_strings = false;  // A string in extents comes as one value with its siblings, if it fits.
 };
 
 // Visits every line of the selected keys, and returns a session token that covers all of them. The lines of a

@@ -24,7 +24,8 @@ using backup::Meter;
 
 constexpr size_t kFlushAfterBytes = 64u << 10;
 
-Status export_cluster(const Arguments& arguments, Meter& meter, const LineVisitor& print) {
+Status export_cluster(const Arguments& arguments, Meter& meter, bool whole_strings,
+                      const LineVisitor& print) {
   const auto cluster = arguments.connect();
   if (!cluster) return cluster.error();
   for (const std::string& sentence : cluster->cut_off_regions()) arguments.warn(sentence);
@@ -33,9 +34,10 @@ Status export_cluster(const Arguments& arguments, Meter& meter, const LineVisito
     counter.add(line);
     return print(std::move(line));
   };
-  const auto token =
-      dump(*cluster, arguments.selection, meter, count_and_print,
-           {.warn = [&arguments](const std::string& text) { arguments.warn(text); }, .keeps_groups = true});
+  const auto token = dump(*cluster, arguments.selection, meter, count_and_print,
+                          {.warn = [&arguments](const std::string& text) { arguments.warn(text); },
+                           .keeps_groups = true,
+                           .whole_strings = whole_strings});
   backup::record_deed(*cluster, arguments.selection, audit::Kind::exported,
                       "export of " + counted(counter.keys(), "key"), token);
   return token ? ok() : token.error();
@@ -58,18 +60,19 @@ Status export_backup(const Arguments& arguments, Meter& meter, const LineVisitor
   return walked;
 }
 
-Status export_lines(const Arguments& arguments, Meter& meter, const LineVisitor& print) {
+Status export_lines(const Arguments& arguments, Meter& meter, bool whole_strings, const LineVisitor& print) {
   bool has_keys = false;
-  Status exported =
-      (arguments.path.empty() ? export_cluster : export_backup)(arguments, meter, [&](Line&& line) {
-        has_keys |= line.is_shown();
-        return print(std::move(line));
-      });
+  const LineVisitor visit = [&](Line&& line) {
+    has_keys |= line.is_shown();
+    return print(std::move(line));
+  };
+  Status exported = arguments.path.empty() ? export_cluster(arguments, meter, whole_strings, visit)
+                                           : export_backup(arguments, meter, visit);
   if (exported && !has_keys) arguments.warn("found no key to export");
   return exported;
 }
 
-// Joins the lines of a string in pieces into one line, if the string fits into one value.
+// Joins a backup's lines of a string in pieces into one line, if the string fits into one value.
 class WholeStringJoiner {
  public:
   explicit WholeStringJoiner(LineVisitor visit) : visit_(std::move(visit)) {}
@@ -119,7 +122,7 @@ class RdbExport {
     Meter meter("exporting", arguments_.rate);
     const LineVisitor visit =
         join_lines(options_.drops_field_ttls, [this](KeyContent&& key) { return add(key); });
-    if (Status read = export_lines(arguments_, meter, visit); !read) return read;
+    if (Status read = export_lines(arguments_, meter, false, visit); !read) return read;
     const Status written = out_.write(writer_.finish());
     return written ? out_.sync() : written;
   }
@@ -222,7 +225,7 @@ Status run_json_export(const Arguments& arguments, const ExportOptions& options)
   };
   Meter meter("exporting", arguments.rate, isatty(STDOUT_FILENO) == 1 ? Meter::Shown::no : Meter::Shown::yes);
   WholeStringJoiner joiner(print);
-  Status status = export_lines(arguments, meter, [&](Line&& line) {
+  Status status = export_lines(arguments, meter, !options.prints_pieces, [&](Line&& line) {
     if (options.prints_pieces) return print(std::move(line));
     return joiner.add(std::move(line));
   });
