@@ -11,7 +11,8 @@ namespace {
 constexpr size_t kWriteWindowBytes = 2U << 20;
 // Several writes of any size fit into a window, so that their transfers and syncs overlap.
 constexpr size_t kCountedWriteBytesMax = kWriteWindowBytes / 4;
-constexpr size_t kCountedWriteBytesMin = kWriteWindowBytes / 1024;
+// Writes in flight fill the buffers of a slow network, where reads and votes cannot overtake them.
+constexpr size_t kCountedWriteBytesMin = kWriteWindowBytes / 256;
 constexpr Duration kDeliveryPeriod = Duration::millis(100);
 // A silent window is emptied after this time. On a slow link, answers come in bursts with long gaps.
 constexpr Duration kWindowSilenceMax = Duration::seconds(1);
