@@ -556,6 +556,8 @@ class RespTest(SharedClusterTest):
             client.call("SADD", "s", *members)
             self.assertEqual(set(client.call("SRANDMEMBER", "s", 100)), members)
             self.assertEqual(len(client.call("SRANDMEMBER", "s", -300)), 300)
+            distinct = sum(len(set(client.call("SRANDMEMBER", "s", -64))) for _ in range(100))
+            self.assertAlmostEqual(distinct / 100, 100 * (1 - 0.99 ** 64), delta=2)  # That is seven deviations.
             self.assertGreater(len({client.call("SRANDMEMBER", "s") for _ in range(100)}), 10)
             popped = client.call("SPOP", "s", 60)
             self.assertEqual(len(set(popped)), 60)

@@ -113,8 +113,24 @@ void spop(Call& call) {
            });
 }
 
-constexpr int64_t kFewLarge = 200;     // This many members of 64 KiB fit a response.
-constexpr int64_t kDrawnAmong = 1000;  // This is the minimum sample size if members may repeat.
+constexpr int64_t kFewLarge = 200;   // This many members of 64 KiB fit a response.
+constexpr int64_t kDrawnAmong = 64;  // This is the minimum sample size if members may repeat.
+
+// Draws from a set of `size` members, with repetitions. Each member that is new comes from the sample.
+std::vector<BytesView> draw_repeating(const std::vector<Bytes>& sample, size_t size, size_t wanted,
+                                      Prng& random) {
+  std::vector<BytesView> members(sample.begin(), sample.end()), drawn(wanted);
+  size_t used = 0;
+  for (BytesView& member : drawn) {
+    size_t at = random.below(used < members.size() ? size : used);
+    if (at >= used) {
+      std::swap(members[used], members[used + random.below(members.size() - used)]);
+      at = used++;
+    }
+    member = members[at];
+  }
+  return drawn;
+}
 
 Routine srandmember(Conversation& c, const Node&) {
   if (c.words.size() > 3) {
@@ -140,12 +156,14 @@ Routine srandmember(Conversation& c, const Node&) {
     found = co_await c.ask(random_members(Op::sample, c.words[1], few, c.random));
   if (c.failed(found)) co_return;
   if (*count >= 0 || found.values.empty()) co_return c.reply.strings(found.values);
-  std::vector<BytesView> shown(static_cast<size_t>(wanted));  // With a negative count, members may repeat.
-  size_t bytes = 0;
-  for (BytesView& member : shown) {
-    member = found.values[c.random.below(found.values.size())];
-    bytes += member.size();
+  size_t size = found.values.size(), bytes = 0;
+  if (std::ssize(found.values) == among) {
+    const Response all = co_await c.ask(request_of(Op::scard, c.words[1]));
+    if (c.failed(all)) co_return;
+    size = std::max(size, static_cast<size_t>(all.number));
   }
+  std::vector<BytesView> shown = draw_repeating(found.values, size, static_cast<size_t>(wanted), c.random);
+  for (const BytesView member : shown) bytes += member.size();
   if (bytes > Conversation::kAnswerBytesMax) {
     c.reply.error(Failure(ErrorCode::too_large, region::with_key_named(kTooManyAgain, c.words[1])));
     co_return;
