@@ -322,3 +322,20 @@ TEST_CASE("merged walk: all keys are erased one by one, reading one key passes n
   CHECK(findings.is_whole);
   CHECK(rows.number == 6);
 }
+
+TEST_CASE("merged walk: a row is unneeded, the walk neither reads nor caches it", "[storage]") {
+  RowCache::Rows stored, cached;
+  stored.begin("a", "c");
+  stored.add("a", "1");
+  stored.add("b", "2");
+  RowCache cache;
+  cache.insert(stored, 1);
+  RowCache::Cursor rows = cache.find("a", "c", 1).value();
+  Bytes seen;
+  const auto visit = [&seen](BytesView key, BytesView row) { return !seen.append(key).append(row).empty(); };
+  Steps all{SIZE_MAX, {}};
+  WalkFindings findings{.checkpointed = &cached, .is_unneeded = [](BytesView key) { return key == "a"; }};
+  CHECK(merged_walk({}, rows, "a", "c", visit, all, findings));
+  CHECK(seen == "ab2");
+  CHECK(findings.checkpointed == nullptr);
+}
