@@ -103,6 +103,14 @@ std::optional<storage::LogPosition> WanPort::withheld() const {
   return huge != nullptr ? std::optional(huge->at) : std::nullopt;
 }
 
+BytesView WanPort::borrow(PartitionId partition, const storage::Outbox::Entry& entry) {
+  if (entry.bytes < node_.state().clears.huge_bytes_min) return {};
+  const region::Partition& held = *node_.peek(partition);
+  if (!held.data().is_half_merged()) return {};
+  const auto sendable = held.backlog.borrow(entry);
+  return sendable && sendable->is_borrowed() ? sendable->record.delta : BytesView();
+}
+
 bool WanPort::read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) {
   const auto sendable = node_.peek(partition)->backlog.read(entry);
   if (!sendable) {

@@ -72,6 +72,9 @@ class Port {
                                               const storage::Outbox::Entry& entry) const = 0;
   // Returns the position of an update that must not be sent yet, because the node is still copying it.
   virtual std::optional<storage::LogPosition> withheld() const { return std::nullopt; }
+  // Returns the delta of a huge entry if the node has it in memory anyway, and otherwise no bytes. The view
+  // is valid until the partition changes.
+  virtual BytesView borrow(PartitionId /*partition*/, const storage::Outbox::Entry& /*entry*/) { return {}; }
   // Reads the delta of an entry. If its log segment is gone, marks the entry as lost and returns false.
   virtual bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry,
                                  Bytes& delta) = 0;
@@ -116,6 +119,8 @@ class Port {
   // Returns the format of dot sets that every node of the cluster reads.
   virtual crdt::DotForm dot_form() const = 0;
   virtual void send(NodeNumber to, BytesView message) = 0;
+  // Works like send(), but may use the batch's memory for the frame.
+  virtual void send_huge(NodeNumber to, Bytes&& batch) { send(to, batch); }
   // Passes a message to the partition's coordinator in this region, or drops it if none is known.
   virtual void relay(PartitionId partition, NodeNumber origin, BytesView message) = 0;
 };

@@ -63,14 +63,17 @@ std::vector<uint64_t> choose_wanted(const storage::Outbox& outbox, uint64_t firs
 Bytes Streams::read_batch(PartitionId partition, const std::vector<uint64_t>& sequences, bool was_wanted) {
   std::vector<Bytes> deltas;
   deltas.reserve(sequences.size());
+  BytesView borrowed;
   for (const uint64_t sequence : sequences) {
-    Bytes delta;
-    if (port_.read_or_mark_lost(partition, port_.outbox(partition).at(sequence), delta))
+    const auto entry = port_.outbox(partition).at(sequence);
+    if (sequence == sequences.back()) borrowed = port_.borrow(partition, entry);
+    if (Bytes delta; borrowed.empty() && port_.read_or_mark_lost(partition, entry, delta))
       deltas.push_back(std::move(delta));
   }
   Bytes out;
-  if (deltas.empty()) return out;
   Batch batch{partition, {deltas.begin(), deltas.end()}, {}, was_wanted};
+  if (!borrowed.empty()) batch.deltas.push_back(borrowed);
+  if (batch.deltas.empty()) return out;
   if (port_.placement().by_slots) {
     const crdt::DotSet all =
         canary("held_without_pending") ? port_.clock(partition) : port_.entered(partition);
@@ -78,7 +81,7 @@ Bytes Streams::read_batch(PartitionId partition, const std::vector<uint64_t>& se
                              port_.confirmed(partition));
   }
   // Only the last delta can be large, and a growing buffer would copy it once more.
-  if (deltas.back().size() > kBatchBytes) out.reserve(deltas.back().size() + 2 * kBatchBytes);
+  if (const size_t last = batch.deltas.back().size(); last > kBatchBytes) out.reserve(last + 2 * kBatchBytes);
   encode(batch, out, port_.dot_form());
   return out;
 }

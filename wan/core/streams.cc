@@ -175,6 +175,7 @@ void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
       last.batch = read_batch(partition, sequences, false);
       last.sequences = std::move(sequences);
     }
+    if (last.batch.size() > kHugeBatchBytes) port_.send_huge(sending.target, std::exchange(last, {}).batch);
     if (!last.batch.empty()) port_.send(sending.target, last.batch);
   }
 }

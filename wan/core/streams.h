@@ -61,6 +61,7 @@ class Streams final : private MessageHandler {
   static constexpr Duration kAskEvery = Duration::millis(300);
   static constexpr Duration kExchangeEvery = Duration::seconds(2);
   static constexpr size_t kBatchBytes = 512u << 10;
+  static constexpr size_t kHugeBatchBytes = 20U << 20;  // A larger batch is not kept for further regions.
   static constexpr size_t kRefusalsMax = 8;  // blocked streams that end a drain of backlog_ after a commit
   static constexpr size_t kRemovesATick = 2;
   static constexpr size_t kInvitedMax = 8;  // At most this many streams are asked to resend at one time.

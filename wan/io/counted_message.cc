@@ -2,6 +2,7 @@
 
 #include <cstring>
 #include <new>
+#include <utility>
 
 #include "crdt/base/ensure.h"
 
@@ -12,6 +13,7 @@ namespace {
 struct Owner {
   std::shared_ptr<ByteGauge> queue;
   size_t size;
+  std::shared_ptr<const Bytes> frame;
 };
 
 void release(void*, void* hint) {
@@ -24,13 +26,15 @@ void release(void*, void* hint) {
 }  // namespace
 
 void init_counted(zmq_msg_t* message, std::string_view head, BytesView body,
-                  const std::shared_ptr<ByteGauge>& queue) {
+                  const std::shared_ptr<ByteGauge>& queue, std::shared_ptr<const Bytes> frame) {
   const size_t size = head.size() + body.size();
-  void* memory = ::operator new(sizeof(Owner) + size);
-  new (memory) Owner{queue, size};
-  char* bytes = static_cast<char*>(memory) + sizeof(Owner);
+  const bool copies = frame == nullptr || !head.empty();
+  void* memory = ::operator new(sizeof(Owner) + (copies ? size : 0));
+  new (memory) Owner{queue, size, std::move(frame)};
+  // ZeroMQ only reads the bytes.
+  char* bytes = copies ? static_cast<char*>(memory) + sizeof(Owner) : const_cast<char*>(body.data());
   if (!head.empty()) std::memcpy(bytes, head.data(), head.size());
-  if (!body.empty()) std::memcpy(bytes + head.size(), body.data(), body.size());
+  if (copies && !body.empty()) std::memcpy(bytes + head.size(), body.data(), body.size());
   queue->add(size);
   ensure(zmq_msg_init_data(message, bytes, size, &release, memory) == 0, "out of memory for a message");
 }

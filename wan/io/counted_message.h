@@ -32,8 +32,8 @@ struct ByteGauge {
 };
 
 // Fills an uninitialized message with `head` and `body`, and counts them until ZeroMQ has encoded or dropped
-// it.
+// it. If `body` lies in `frame` and has no head, the message keeps the frame instead of a copy.
 void init_counted(zmq_msg_t* message, std::string_view head, BytesView body,
-                  const std::shared_ptr<ByteGauge>& queue);
+                  const std::shared_ptr<ByteGauge>& queue, std::shared_ptr<const Bytes> frame = nullptr);
 
 }  // namespace atolldb::wan

@@ -83,20 +83,27 @@ Result<std::unique_ptr<PeerLink>> PeerLink::open(void* context, const std::strin
   return link;
 }
 
-// ZeroMQ delivers all parts or none, and refuses a later part only if the connection has ended.
-bool PeerLink::send(BytesView frame, FrameKind kind, bool may_split) {
+bool PeerLink::send(BytesView frame, FrameKind kind) {
   if (queued_->load() + frame.size() > kQueueBytesMax) return false;
   const char head[kFrameHeadBytes] = {kFrameVersion, static_cast<char>(kind)};
-  const size_t each = may_split && frame.size() > kUnsplitFrameBytesMax ? kFramePartBytes : frame.size();
-  bool is_sent = send_part({head, sizeof head}, frame.substr(0, each), each < frame.size());
-  for (size_t at = each; is_sent && at < frame.size(); at += each)
-    is_sent = send_part({}, frame.substr(at, each), at + each < frame.size());
-  return is_sent;
+  return send_part({head, sizeof head}, frame, false);
 }
 
-bool PeerLink::send_part(BytesView head, BytesView body, bool has_more) {
+// ZeroMQ delivers all parts or none, and refuses a later part only if the connection has ended.
+bool PeerLink::send_parts(Bytes&& frame) {
+  if (queued_->load() + frame.size() > kQueueBytesMax) return false;
+  const char head[kFrameHeadBytes] = {kFrameVersion, static_cast<char>(FrameKind::node)};
+  const auto whole = std::make_shared<const Bytes>(std::move(frame));
+  for (size_t at = 0; at < whole->size(); at += kFramePartBytes)
+    if (!send_part({head, at == 0 ? sizeof head : 0}, BytesView(*whole).substr(at, kFramePartBytes),
+                   at + kFramePartBytes < whole->size(), whole))
+      return false;
+  return true;
+}
+
+bool PeerLink::send_part(BytesView head, BytesView body, bool has_more, std::shared_ptr<const Bytes> frame) {
   zmq_msg_t message;
-  init_counted(&message, head, body, queued_);
+  init_counted(&message, head, body, queued_, std::move(frame));
   const auto give = [&] {
     return zmq_msg_send(&message, socket_.handle(), ZMQ_DONTWAIT | (has_more ? ZMQ_SNDMORE : 0));
   };

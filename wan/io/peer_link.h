@@ -44,7 +44,9 @@ class PeerLink {
   ~PeerLink();
 
   // Never blocks. False: not connected, or the queue is full; the frame is gone.
-  bool send(BytesView frame, FrameKind kind = FrameKind::node, bool may_split = false);
+  bool send(BytesView frame, FrameKind kind = FrameKind::node);
+  // Works like send() for an uncompressed frame, which leaves in parts and without a copy.
+  bool send_parts(Bytes&& frame);
   // The next thing that has happened. After all but `up` the link is of no more use.
   std::optional<Event> next_event();
   // How long the oldest unacknowledged byte has waited, if the connection is making progress.
@@ -54,7 +56,7 @@ class PeerLink {
   void set_linger(int milliseconds) { socket_.set(ZMQ_LINGER, milliseconds); }
 
  private:
-  bool send_part(BytesView head, BytesView body, bool has_more);
+  bool send_part(BytesView head, BytesView body, bool has_more, std::shared_ptr<const Bytes> frame = nullptr);
   PeerLink(ZmqSocket socket, ZmqSocket monitor);
 
   ZmqSocket monitor_, socket_;  // the socket goes first

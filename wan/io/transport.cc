@@ -101,7 +101,7 @@ class ZmqTransport final : public Transport {
   void connect(Instant now, Peer& peer, const sockaddr_storage& address);
   void come_up(Instant now, Peer& peer);
   void end(Instant now, Peer& peer, const std::string& why);
-  bool transmit(Peer& peer, BytesView frame, FrameKind kind);
+  bool transmit(Peer& peer, Bytes&& frame, FrameKind kind);
   void end_stream(const Peer& peer);
   void release_due(Instant now);
   void handle_control(Instant now);
@@ -320,7 +320,7 @@ bool ZmqTransport::send(Instant now, NodeNumber to, Bytes&& frame, bool urgent) 
   const FrameKind kind = packs ? compression_->pack(now, to, frame) : FrameKind::node;
   const size_t bytes = frame.size();
   if (!shaper.shapes()) {
-    if (!transmit(*peer, frame, kind)) return false;
+    if (!transmit(*peer, std::move(frame), kind)) return false;
   } else if (!peer->up || !shaper.hold(now, to, std::move(frame), ahead, kind)) {
     if (compression_) compression_->restart(to);
     ++stats_.dropped;
@@ -337,9 +337,11 @@ void ZmqTransport::send_copy(Instant now, NodeNumber to, Bytes&& frame) {
     shapers_[raw(peer->node.region)].hold(now, to, std::move(frame), true, FrameKind::copy);
 }
 
-bool ZmqTransport::transmit(Peer& peer, BytesView frame, FrameKind kind) {
+bool ZmqTransport::transmit(Peer& peer, Bytes&& frame, FrameKind kind) {
   if (kind == FrameKind::copy) return peer.bypass.send(frame);
-  if (peer.link && peer.link->send(frame, kind, peer.reads_parts && kind == FrameKind::node)) return true;
+  const bool splits = peer.reads_parts && kind == FrameKind::node && frame.size() > kUnsplitFrameBytesMax;
+  if (peer.link && (splits ? peer.link->send_parts(std::move(frame)) : peer.link->send(frame, kind)))
+    return true;
   ++stats_.dropped;
   if (kind != FrameKind::node) end_stream(peer);
   return false;
@@ -355,7 +357,7 @@ void ZmqTransport::end_stream(const Peer& peer) {
 void ZmqTransport::release_due(Instant now) {
   for (auto& shaper : shapers_)
     while (auto held = shaper.pop(now))
-      if (Peer* peer = find(held->to)) transmit(*peer, held->frame, held->kind);
+      if (Peer* peer = find(held->to)) transmit(*peer, std::move(held->frame), held->kind);
 }
 
 void ZmqTransport::renew(Instant now, NodeNumber number) {

@@ -34,6 +34,7 @@ class Backlog : public storage::Outbox {
     Bytes record_bytes;
     std::unique_ptr<Bytes> outcome, request_id;
     DeltaRecord record;
+    bool is_borrowed() const { return request_id != nullptr; }  // The partition then owns the delta.
     // Returns the entry to send to a replica of this region. The epoch is omitted if `message` implies it.
     region::Entry entry(const Epoch& message = {}) const {
       const bool is_implied = record.epoch == message && record.verdict == Verdict::none;

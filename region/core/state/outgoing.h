@@ -52,6 +52,11 @@ class Outgoing {
   // A sign of life: a frame goes out, if only its header.
   void beat(NodeNumber to) { frame_for(to); }
   void send_encoded(NodeNumber to, BytesView message) { frame_for(to).append(message); }
+  // Works like send_encoded(), but needs no further memory if the message has some spare capacity.
+  void send_huge(NodeNumber to, Bytes&& message) {
+    Bytes& frame = frame_for(to);
+    frame = std::move(message.insert(0, frame));
+  }
   // Adds an encoded StreamedUpdate to the peer's StreamAppend. Only forwarded requests and their replies can
   // overtake the update.
   void stream(NodeNumber to, uint64_t number, PartitionId partition, BytesView update);
