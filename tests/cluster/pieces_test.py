@@ -132,6 +132,14 @@ class Pieces(BackupTest):
         self.tool("import", server.url, "--yes")
         self.assert_filled(client)
 
+    def test_a_script_pays_for_the_zeros_of_a_sparse_string(self):
+        self.start()[0].call("SETBIT", "b", 8 << 20, 1)
+        self.cluster.add_settings("[scripts]\nsteps_max = 1000000\n")
+        client = self.enterContext(Client(self.cluster.port("eu-1")))
+        script = "for i = 1, ARGV[1] do redis.call('DIGEST', KEYS[1]) end return 1"
+        self.assertEqual(insist(client, "EVAL", script, 1, "b", 5), 1)
+        self.assertRegex(str(client.call("EVAL", script, 1, "b", 100)), "^TOOLARGE .* steps")
+
     def test_an_export_has_whole_strings_unless_the_user_asks_for_pieces(self):
         client, = self.start()
         text = "0123456789" * 30_000

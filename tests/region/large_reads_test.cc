@@ -31,6 +31,7 @@ TEST_CASE("large reads: they leave a coordinator a few at a time, in order, all 
   options.memtable_bytes = 64 * kMiB;
   World world(options);
   start(world);
+  world.run_for(Duration::seconds(2));  // The nodes agree on the format version.
   // SETRANGE stores the string in extents, where its zeros take no space.
   const Bytes value = Bytes(4 * kMiB - 1, '\0') + 'a';
   region::Request write{.op = Op::set, .key = "large", .value = value};

@@ -86,6 +86,7 @@ crdt::Draft& KeyDraft::rows() {
   Layer* top = layers_.back().get();
   if (top->rows) return *top->rows;
   const auto count = [this, top](BytesView row, bool written) {
+    row_bytes_ += row.size();
     return meter_ == nullptr || top != layers_.back().get() || meter_->count(row, written);
   };
   Layer* beneath = written_beneath();
@@ -140,8 +141,11 @@ Response KeyDraft::perform(const Request& request, GrantList* grants, size_t rem
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
   if (reads_key(request.op)) {
     crdt::Replica& shown = data();
+    const size_t row_bytes_before = row_bytes_;
     Response response = read_value(shown, request);
-    if (&shown == &stored_ || has_trait(request.op, op_table::kOnStringBytes))
+    // The rows of a sparse string are much smaller than its value.
+    const bool is_sparse = response.value.size() > row_bytes_ - row_bytes_before + kBytesOfResultRow;
+    if (&shown == &stored_ || is_sparse || has_trait(request.op, op_table::kOnStringBytes))
       count_results(response.value.size(), response.values);
     return response;
   }

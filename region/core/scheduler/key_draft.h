@@ -163,6 +163,7 @@ class KeyDraft {
   bool is_in_extents_ = false;
   uint64_t first_field_expiry_ = crdt::kNever;
   bool shares_rows_ = false;
+  size_t row_bytes_ = 0;     // the size of all rows that the layers have read or written
   size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`
   size_t string_bytes_ = 0, item_bytes_ = 0, largest_item_ = 0;  // See value_bytes().
 };
