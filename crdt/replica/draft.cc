@@ -239,13 +239,13 @@ void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesVie
   walk_over<false, false>(from, to, visit, std::bind_front(&Rows::walk, &replica_.rows_));
 }
 
-// A journal record becomes one byte, because a draft takes an empty row for an erased one.
+// A journal record becomes a row without values: no bytes would mean an erased row, and meters decode rows.
 template <bool kOutlines>
 void Draft::skim_over(BytesView from, BytesView to, const Visitor& visit) {
   walk_over<false, false, kOutlines>(
       from, to, visit, [this](BytesView low, BytesView high, const Visitor& each) {
         skim_beneath<kOutlines>(low, high, [&each](BytesView key, BytesView row) {
-          return each(key, is_in_journal(key) ? BytesView("-") : row);
+          return each(key, is_in_journal(key) ? kExpiredField : row);
         });
       });
 }

@@ -172,6 +172,8 @@ class Pieces(BackupTest):
         sibling, = line["siblings"]
         self.assertEqual({line["value"], sibling["value"]}, {"x" * 6000 + "y", "loser"})
         self.assertGreaterEqual(int(line["stamp"]), int(sibling["stamp"]))
+        eu.call("SET", "log", "beside a journal record")
+        self.assertEqual(eu.call("EVAL", "return redis.call('APPEND', KEYS[1], '!')", 1, "log"), 24)
 
     def test_feed_readers_get_whole_strings_unless_they_ask_for_pieces(self):
         client, = self.start()
