@@ -285,7 +285,11 @@ bool Partition::carry_out(const Dot& dot_in) {
     return log_outcome(ConditionalWrites::Pending(at->second), *delta);
   storage::Batch batch;
   batch.from_reserve = true;
-  if (!has_room_to_apply(node_)) return false;
+  // A huge update takes the log's room until it is written. A refusal would make the coordinator resend it.
+  const HugeUpdate::Logged* huge = work_.huge_update.find(node_.now.monotonic);
+  batch.continues = huge != nullptr && huge->at == at->second.at && journal_.durable <= huge->at &&
+                    !node_.store.disk_full();
+  if (!batch.continues && !has_room_to_apply(node_)) return false;
   batch.defers_sync = true;  // No reply waits for this record, because W logs have the write and its verdict.
   batch.records.push_back(to_bytes(VerdictRecord{id, at->first}));
   const storage::LogPosition logged = at->second.at;
