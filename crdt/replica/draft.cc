@@ -24,7 +24,7 @@ bool is_scored_member(BytesView prefix, BytesView row_key) {
 
 bool has_outline(BytesView row_key, BytesView row) {
   Bytes buffer;
-  return name_in(row_key).tag == RowTag::string && outline_of(row, buffer);
+  return name_in(row_key).tag == RowTag::string && (is_summary(row) || outline_of(row, buffer));
 }
 
 // The draft may have closed its own timers, which cannot keep their provisional dots. The update therefore
