@@ -131,6 +131,8 @@ void Conversation::bound(const region::Request& request, region::Response& respo
     response = region::rejected(
         Errc::busy, "this node's buffer for values that commands are reading is full; try again soon");
   }
+  // Assigning a refusal empties the value, but does not free its memory.
+  if (response.outcome != region::Outcome::done) response.value.shrink_to_fit();
 }
 
 bool Conversation::failed(const region::Response& response) {
