@@ -13,19 +13,19 @@ namespace {
 // A Redis client is connected to the machine `port`, which is y at first.
 class PipelineStage : public ReplicaStage {
  public:
-  PipelineStage(uint64_t seed, bool by_slots, uint32_t nodes = 3)
-      : ReplicaStage(options_with(seed, by_slots, nodes)) {
+  PipelineStage(uint64_t seed, bool by_slots) : ReplicaStage(options_with(seed, by_slots)) {
     node_.placement = world.topology().placement;
     node_.takes_transactions = [] { return true; };
   }
 
   // Another client's transaction delays all writes of the key for 2 seconds.
-  void hold(const Bytes& key) {
+  void hold(const Bytes& key) { call(z, holder_of(key)); }
+  static region::Request holder_of(const Bytes& key) {
     region::Request part = request(Op::transaction, key);
     part.args = {Bytes(), "holder"};
     set_flag(part, region::TransactionFlag::uncommitted);
     set_flag(part, region::TransactionFlag::stays_open);
-    call(z, std::move(part));
+    return part;
   }
   void send_lines(BytesView commands) { connection_.receive(commands, asked_); }
   void lose_first_request() {
@@ -57,9 +57,8 @@ class PipelineStage : public ReplicaStage {
   uint32_t port = y;
 
  private:
-  static WorldOptions options_with(uint64_t seed, bool by_slots, uint32_t nodes) {
+  static WorldOptions options_with(uint64_t seed, bool by_slots) {
     WorldOptions out = options(seed);
-    out.nodes = nodes;
     out.by_slots = by_slots;
     return out;
   }
@@ -143,19 +142,33 @@ void order_survives_reconnect(uint64_t seed) {
          "a write overtakes an earlier write of its key: " + replies);
 }
 
-// The writes are not guarded, as with N = 1. Their node has no replica, so its first increments are sent back
-// for new request ids. An increment of the held key is sent back only after its wait.
+// With N = 1, a node's first forwarded increments are sent back for new request ids. An increment of the held
+// key is sent back only after its wait.
 void waiting_forward_keeps_order(uint64_t seed) {
   using region::Op;
+  WorldOptions options = Stage::options(seed, 1, 1);
+  options.nodes = 2;
+  options.partitions = 1;
+  options.by_slots = seed % 2 == 1;
   for (const Op op : {Op::set, Op::add}) {
-    PipelineStage s(seed, seed % 2 == 1, 4);
-    for (s.port = 0; s.port == s.x || s.port == s.y || s.port == s.z;) ++s.port;
-    s.hold("job");
-    const auto first = s.start(s.port, s.request(op, "job"));
-    const auto other = s.start(s.port, s.request(Op::add, "other"));
-    const auto last = s.start(s.port, s.request(Op::set, "job", "5"), Duration::seconds(5));
-    expect(s.is_done(first) && s.is_done(other) && s.is_done(last), "the writes do not succeed");
-    expect(s.get(s.x, "job") == "5", "a write overtakes an earlier write that has waited for its key");
+    Stage s(options);
+    const uint32_t owner = s.world.machine(s.world.ring(0).replicas(PartitionId{})[0]);
+    s.call(owner, PipelineStage::holder_of("job"));
+    int done = 0;
+    for (region::Request write : {ReplicaStage::request(op, "job"), ReplicaStage::request(Op::add, "other"),
+                                  ReplicaStage::request(Op::set, "job", "5")}) {
+      s.world.request(
+          1 - owner, std::move(write),
+          [&done](const region::Response* response) {
+            if (response != nullptr && response->outcome == region::Outcome::done) ++done;
+          },
+          "client1");
+      s.world.run_for(Duration::millis(20));
+    }
+    s.world.run_for(Duration::seconds(5));
+    expect(done == 3, "the writes do not succeed");
+    expect(s.call(owner, ReplicaStage::request(Op::get, "job")).value == "5",
+           "a write overtakes an earlier write that has waited for its key");
   }
 }
 
