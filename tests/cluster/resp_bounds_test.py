@@ -145,6 +145,15 @@ class RespBoundsTest(SharedClusterTest):
                 self.assertRegex(answer.args[0], "^BUSY ")
         self.assert_grown_less(before, 384 * MIB, "20 clients with commands of 100,000 keys")
 
+    def test_a_refused_mget_frees_the_values_beyond_its_limit(self):
+        keys = ["{sparse}" + str(number) for number in range(60)]
+        with Client(self.port, timeout=120) as client:
+            for key in keys:
+                client.call("SETRANGE", key, 8 * MIB, "x")
+            with self.peak_below(250 * MIB, "an MGET of 480 MiB"):
+                self.assertRegex(str(client.call("MGET", *keys)), "^TOOLARGE")
+            client.call("DEL", *keys)
+
     def test_one_command_that_answers_gigabytes(self):
         with Client(self.port) as client:
             client.call("SADD", "set", b"m" * 60000)
