@@ -154,9 +154,14 @@ void waiting_forward_keeps_order(uint64_t seed) {
     Stage s(options);
     const uint32_t owner = s.world.machine(s.world.ring(0).replicas(PartitionId{})[0]);
     s.call(owner, PipelineStage::holder_of("job"));
-    int done = 0;
-    for (region::Request write : {ReplicaStage::request(op, "job"), ReplicaStage::request(Op::add, "other"),
-                                  ReplicaStage::request(Op::set, "job", "5")}) {
+    int done = 0, forwards = 0;
+    s.world.network().loses = [&forwards](uint32_t, uint32_t, BytesView frame) {
+      if (frame.find("first") != BytesView::npos) ++forwards;
+      return false;
+    };
+    for (region::Request write :
+         {ReplicaStage::request(op, "job", op == Op::set ? "first" : ""),
+          ReplicaStage::request(Op::add, "other"), ReplicaStage::request(Op::set, "job", "5")}) {
       s.world.request(
           1 - owner, std::move(write),
           [&done](const region::Response* response) {
@@ -166,6 +171,7 @@ void waiting_forward_keeps_order(uint64_t seed) {
       s.world.run_for(Duration::millis(20));
     }
     s.world.run_for(Duration::seconds(5));
+    expect(forwards <= 1, "a waiting write is sent back because of a later write");
     expect(done == 3, "the writes do not succeed");
     expect(s.call(owner, ReplicaStage::request(Op::get, "job")).value == "5",
            "a write overtakes an earlier write that has waited for its key");
