@@ -6,6 +6,7 @@ is that of the better of two moderate loads.
 
 The clients share the processors with the nodes, and cannot send four times as many writes as those processors can
 handle. During writes, `tc` therefore limits the links between the nodes, in a network namespace of the benchmark's own.
+With --fast-links, all connections together may hold so little work that the node can serve it in time without BUSY.
 
     tests/bench/overload.py --build build"""
 
@@ -26,7 +27,8 @@ from servers import Client, say
 from cluster import Cluster, insist, wait_until  # The module servers has added its folder to the path.
 
 FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 2, 0.25, 9000
-REFUSAL_SECONDS_MAX = 3.5  # In a pipeline, a refusal also waits for the replies to the earlier commands.
+REFUSAL_SECONDS_MAX = 3  # In a pipeline, a refusal also waits for the replies to the earlier commands.
+REFUSAL_MEDIAN_SECONDS_MAX, TIMEOUT_SECONDS = 1.75, 5
 BACKLOG_SECONDS = 9  # The clients have enough connections for this backlog.
 ONSET_SECONDS = 7  # A node begins to refuse requests within this time.
 Outcomes = Dict[str, Dict[str, float]]
@@ -107,15 +109,18 @@ class Bench:
         limit = f"{work.link_mbit} Mbit/s" if work.link_mbit else "CPU"
         print(f"| {work.title} | {limit} | {best:,.0f}/s | {sent / best:.0%} | {done / best:.0%} | {elections} | "
               f"{' | '.join(waits)} |", flush=True)
+        lacks_clients = pool == CONNECTIONS_MAX and not work.link_mbit
+        has_excess = not lacks_clients or len(excess) > 2 or excess["done"]["longest_s"] > TIMEOUT_SECONDS
         faults = {
-            "the load has not reached the node": sent < 0.98 * FACTOR * best,
-            "BUSY comes late": max(2 * refusal["median_s"], refusal["longest_s"]) > REFUSAL_SECONDS_MAX,
+            "the load has not reached the node": sent < 0.98 * FACTOR * best and not lacks_clients,
+            "BUSY comes late": has_excess and (refusal["median_s"] > REFUSAL_MEDIAN_SECONDS_MAX
+                                               or refusal["longest_s"] > REFUSAL_SECONDS_MAX),
             "the throughput has collapsed": done < SHARE_MIN * best,
-            "the excess was not answered with BUSY alone": set(excess) != {"done", "sent", "BUSY"},
+            "the excess was not answered with BUSY alone": has_excess and set(excess) != {"done", "sent", "BUSY"},
             "the region has held an election": elections > 0,
             "small reads wait behind large replies": work.reads and probe.result()["done"]["median_s"] > PROMPT_SECONDS,
             "the region has not recovered": len(after) > 2 or after["done"]["median_s"] > PROMPT_SECONDS,
-            "the status hides the overload": "eu-1 is overloaded" not in self.cluster.atoll("status"),
+            "the status hides the overload": has_excess and "eu-1 is overloaded" not in self.cluster.atoll("status"),
         }
         return [f"{work.title}: {fault}" for fault, is_so in faults.items() if is_so]
 
