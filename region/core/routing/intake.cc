@@ -17,13 +17,6 @@ Duration longest_deferral(const DeferredRequest& deferred) {
   return std::min(is_repeated_soon ? LargeAnswers::kAwaitedAtMost : kDeferredAtMost,
                   Duration::millis(int64_t{deferred.request.deadline_ms} * 3 / 4));
 }
-
-// Refusing a small write costs a third as much as serving it. A saturated event loop would lose most of its
-// throughput to early refusals, so it lets such a write wait as long as a queue without overload does.
-bool is_refusal_overdue(Duration waited, bool is_small_write) {
-  return waited >= (is_small_write ? OverloadWatch::kPeriod * 2 : OverloadWatch::kOverdue) &&
-         !canary("refusal_awaits_idle_loop");
-}
 }  // namespace
 
 // -- Counting
@@ -161,9 +154,10 @@ void Intake::serve_oldest(Instant now) {
 
 std::optional<DeferredRequest> Intake::take(Instant now) {
   // While there is room, refusals get one call in eight. Overdue refusals get the other seven instead.
-  const Waiter* first = due_.empty() ? nullptr : &due_.begin()->second;
-  const bool is_overdue = first != nullptr && first->deferred.is_refused &&
-                          is_refusal_overdue(now - due_.begin()->first, first->kind == Kind::small_write);
+  // Small writes are exempt, because refusing one costs a third as much as serving it.
+  const bool is_overdue = !due_.empty() && due_.begin()->second.kind != Kind::small_write &&
+                          due_.begin()->first + OverloadWatch::kOverdue <= now &&
+                          !canary("refusal_awaits_idle_loop");
   if (due_.empty() || (work_.prng.below(8) == 0) == is_overdue) serve_oldest(now);
   if (due_.empty()) return std::nullopt;
   DeferredRequest next = std::move(due_.begin()->second.deferred);
@@ -172,9 +166,7 @@ std::optional<DeferredRequest> Intake::take(Instant now) {
   return next;
 }
 
-// While refusals pile up, further requests stay in their queues, where they may still be served.
 void Intake::tick() {
-  constexpr size_t kEarlyRefusalsMax = 256;
   const Instant now = node_.now.monotonic;
   work_.answers.tick(now, node_.topology.is_stretched());
   work_.writes.tick(now, node_.peers.distance());
@@ -185,10 +177,8 @@ void Intake::tick() {
         continue;
       const Duration waited = now - waiter->first;
       OverloadWatch& watch = backlog_of(waiter->second.kind).watch;
-      const bool may_refuse = due_.size() < kEarlyRefusalsMax ||
-                              is_refusal_overdue(waited, waiter->second.kind == Kind::small_write);
-      const bool is_excess = (may_refuse && watch.refuses(now, waited)) ||
-                             (canary("stall_is_overload") && waited >= OverloadWatch::kLongWait);
+      const bool is_excess =
+          watch.refuses(now, waited) || (canary("stall_is_overload") && waited >= OverloadWatch::kLongWait);
       if (is_excess) watch.note_refused();
       if (is_excess || now > waiter->second.until) dequeue(queue, waiter, true);
     }
