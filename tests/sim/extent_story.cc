@@ -41,7 +41,12 @@ class ExtentStory {
              "the replicas do not converge");
       for (uint32_t at = 0; at < plan_.lasting_regions; ++at) {
         for (const Bitmap* bitmap : {&bits_, &saved_, &brief_}) judge(*bitmap, at);
-        for (const Log* log : {&log_, &drained_}) judge(*log, at);
+        judge(log_, at);
+        // A change that its successor and a delete have overtaken is listed when its layer is collected (G6).
+        if (what_fails([&] { judge(drained_, at); })) {
+          world_.run_for(kCollectedWithin);
+          judge(drained_, at);
+        }
       }
     });
     if (wrong) verdict_.fail(*wrong);
@@ -61,6 +66,7 @@ class ExtentStory {
     bool is_known = true;                // Every GETDEL has had a reply.
   };
   static constexpr uint32_t kBitsApart = 40'000, kSavedBytes = 20'000;
+  static constexpr Duration kCollectedWithin = Duration::seconds(15);
 
   // Two clients take each step at once, often in different regions.
   void sometimes(int times, const std::function<void(uint32_t)>& step) {
