@@ -244,7 +244,7 @@ TEST_CASE("RESP connection: members at random are larger together than a reply m
       page.values = {Bytes(1u << 10, 'm'), Bytes(1u << 10, 'v')};
       f.answer(f.next(), std::move(page));
     }
-    CHECK(f.output() == Bytes("-TOOLARGE ") + kTooManyAgain + "\r\n");
+    CHECK(f.output() == Bytes("-TOOLARGE ") + kTooManyAgain + " (key 'k')\r\n");
   }
 }
 
