@@ -36,6 +36,14 @@ TEST_CASE("extents: their scenario, every seed has TTLs, restores, several regio
   }
 }
 
+TEST_CASE("extents: a string with a conflict survives a delete, the deleting region lists its new losses") {
+  const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/extents.toml");
+  REQUIRE(scenario);
+  const RunResult result = run(make_plan(*scenario, 9'101'205));
+  if (result.violation) FAIL(result.violation->what);
+  CHECK(!result.verdicts.empty());
+}
+
 TEST_CASE("extents: more random histories, nothing is lost or mixed silently", "[.extent-seeds]") {
   check_extent_histories(101, 10'000);
 }

@@ -198,9 +198,16 @@ void ConflictIndex::look_at_extents(const KeyPlace& at, const crdt::SectionView&
   const crdt::ReadTime::Rewound any(data_.read_time());
   const crdt::KeyState key(data_, section.key, crdt::KeyState::to_read);
   const crdt::ExtentLosses losses(key);
-  for (const uint64_t slot : slots)
-    if (note(at, section.key, crdt::extent_row(0, slot), losses.has_any_at(slot), batch))
+  for (const uint64_t slot : slots) {
+    const bool has_loss = losses.has_any_at(slot);
+    if (note(at, section.key, crdt::extent_row(0, slot), has_loss, batch))
       new_places.push_back(crdt::extent_row(0, slot));
+    if (!has_loss || slot <= crdt::kFirstExtentSlot) continue;
+    // Adjacent losses are listed at their first slot, which has left the index if the string was deleted.
+    for (uint64_t before = slot - 1; before >= crdt::kFirstExtentSlot && !slots.contains(before); --before)
+      if (!losses.has_any_at(before) || !note(at, section.key, crdt::extent_row(0, before), true, batch))
+        break;
+  }
 }
 
 // A delete of a whole key names no fields, so all of the key's fields in the index are checked.
