@@ -16,32 +16,42 @@ namespace atolldb::region {
 namespace {
 constexpr size_t kClaimantBytesMax = 32;
 
+// Returns a time before which the key's TTLs end no item of its collection, and whether that time
+// covers all of the collection's tags.
+std::pair<uint64_t, bool> first_expiry_by_counts(crdt::Replica& data, const crdt::KeyState& key) {
+  uint64_t first_ms = crdt::kNever;
+  bool is_complete = true;
+  for (const crdt::Collection& one : crdt::kCollections) {
+    if (one.type != key.type()) continue;
+    const std::optional<uint64_t> of_tag = data.counts().first_expiry(data, key.prefix(), one.tag);
+    first_ms = std::min(first_ms, of_tag.value_or(crdt::kNever));
+    is_complete = is_complete && of_tag.has_value();
+  }
+  return {first_ms, is_complete};
+}
+
 // Returns when a read of the key may next change without a write. After concurrent writes in several regions,
-// single members, fields or increments can expire before the time that TTL reports.
-uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next) {
+// single members, fields or increments can expire before the time that TTL reports. The counts of a
+// collection can name too early a time, which is harmless for a cache, but would abort a transaction without
+// cause.
+uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next, bool may_be_early = false) {
   if (!data.dated() || !crdt::check_key(key)) return crdt::kNever;
   const crdt::KeyState state(data, key, crdt::KeyState::to_describe);
   if (state.type() == crdt::Type::none) return crdt::kNever;
-  const uint64_t until_ms = state.deadline();
+  uint64_t until_ms = state.deadline();
   if (state.omitted() && state.totals().empty() && !state.has_item_rows()) return until_ms;
+  if (!state.has_value()) {
+    const auto [items_ms, is_complete] = first_expiry_by_counts(data, state);
+    const std::optional<uint64_t> fields_ms =
+        state.type() == crdt::Type::map
+            ? crdt::FieldIndex(data.rows(), state.prefix()).next_after(data.time())
+            : crdt::kNever;
+    until_ms = std::min(until_ms, may_be_early ? std::min(items_ms, fields_ms.value_or(0))
+                                               : fields_ms.value_or(crdt::kNever));
+    if (is_complete && fields_ms && items_ms >= until_ms) return until_ms;
+  }
   // remove_expired() only computes a delta. The delta is discarded, so the key does not change.
   return std::min(until_ms, crdt::remove_expired(data, key, next).next_ms);
-}
-
-// A cache may be invalidated early, so the counts of a collection can replace the walk over its items.
-uint64_t earliest_possible_expiry(crdt::Replica& data, KeyView name, const Dot& next) {
-  if (!data.dated()) return crdt::kNever;
-  const crdt::Type type = data.type(name);
-  if (type == crdt::Type::none || type == crdt::Type::string) return first_expiry(data, name, next);
-  const crdt::KeyState key(data, name, crdt::KeyState::to_read);
-  uint64_t first_ms = key.deadline();
-  for (const crdt::Collection& one : crdt::kCollections) {
-    if (one.type != type) continue;
-    const auto by_key = data.counts().first_expiry(data, key.prefix(), one.tag);
-    first_ms = std::min(first_ms, by_key ? *by_key : first_expiry(data, name, next));
-  }
-  if (type != crdt::Type::map) return first_ms;
-  return std::min(first_ms, crdt::FieldIndex(data.rows(), key.prefix()).next_after(data.time()).value_or(0));
 }
 
 Bytes watch_token(const Term& term, uint64_t version, uint64_t expires_ms) {
@@ -113,7 +123,7 @@ void answer_poll(Term& term, ReadPath& reads, const Request& request, const Repl
   partition.tell_time();
   const auto expiry_of = [&](KeyView key) {
     const bool is_changing = partition.conditional.waits_for(key) || partition.data().is_half_merged(key);
-    return is_changing ? 0 : earliest_possible_expiry(partition.data(), key, term.next_dot());
+    return is_changing ? 0 : first_expiry(partition.data(), key, term.next_dot(), true);
   };
   const KeyObserver* observer = term.work.key_observer;
   const TrackedKeys::Source source{
