@@ -36,6 +36,12 @@ bool ValueCondition::has_valid_operand() const {
   return !is_on_digest || parse_value_digest(operand).has_value();
 }
 
+// One byte more than the operand has shows that the string is longer.
+Request ValueCondition::read_of(KeyView key) const {
+  if (is_on_digest) return {.op = Op::get, .key = Key(key)};
+  return {.op = Op::getrange, .key = Key(key), .args = {"0", std::to_string(operand.size())}};
+}
+
 bool ValueCondition::holds_for(std::optional<BytesView> value) const {
   if (!value || !is_on_digest) return (value == operand) == wants_equal;
   return (parse_value_digest(operand) == XXH3_64bits(value->data(), value->size())) == wants_equal;

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "crdt/base/bytes.h"
+#include "region/request/request.h"
 
 namespace atolldb::region {
 
@@ -17,6 +18,8 @@ struct ValueCondition {
   static std::optional<ValueCondition> parse(BytesView option, BytesView word);
 
   bool has_valid_operand() const;
+  // Returns a read of as much of the key's string as holds_for() needs.
+  Request read_of(KeyView key) const;
   // A missing value differs from every operand.
   bool holds_for(std::optional<BytesView> value) const;
 

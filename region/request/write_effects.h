@@ -19,7 +19,7 @@ inline constexpr uint32_t kDestroysRead = 1U << 12;  // Data was destroyed in a 
 
 namespace arg {
 // The command does not return the result of this read. Nodes before version 0.6 ignore this flag.
-using IsInternalRead = Flag<1, Op::get, Op::llen>;
+using IsInternalRead = Flag<2, Op::get, Op::getrange, Op::llen>;
 }  // namespace arg
 
 // The old value of a single bit only says whether the write has changed anything, as the reply of SADD does.

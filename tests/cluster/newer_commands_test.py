@@ -14,6 +14,8 @@ SHOP = ('[[user]]\nname = "shop"\nread = ["*"]\nwrite = ["shop*"]\n'
 DELIFEQ = [
     ("SET {k}a mine", "OK"), ("DELIFEQ {k}a other", 0), ("GET {k}a", b"mine"), ("DELIFEQ {k}a mine", 1),
     ("DELIFEQ {k}a mine", 0), ("INCR {k}a", 1), ("DELIFEQ {k}a 01", 0), ("DELIFEQ {k}a 1", 1),
+    ("SET {k}a mine", "OK"), ("DELIFEQ {k}a min", 0), ("DELIFEQ {k}a miner", 0), ("SETBIT {k}a 4000000000 1", 0),
+    ("DELIFEQ {k}a mine", 0), ("SET {k}a 1 IFEQ mine", None), ("DELEX {k}a IFNE mine", 1),
     ("SADD {k}a mine", 1), ("DELIFEQ {k}a mine", "WRONGTYPE"), ("DEL {k}a", 1)]
 MSETEX = [
     ("MSETEX 1 {k}a 1 XX", 0), ("MSETEX 2 {k}a 0 {k}a 1 NX", 1), ("MSETEX 2 {k}b 2 {k}a 2 NX", 0),

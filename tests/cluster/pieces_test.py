@@ -139,6 +139,9 @@ class Pieces(BackupTest):
         script = "for i = 1, ARGV[1] do redis.call('DIGEST', KEYS[1]) end return 1"
         self.assertEqual(insist(client, "EVAL", script, 1, "b", 5), 1)
         self.assertRegex(str(client.call("EVAL", script, 1, "b", 100)), "^TOOLARGE .* steps")
+        script = "for i = 1, 100 do redis.call('SET', KEYS[1], 'v', ARGV[1], '0123456789abcdef') end return 1"
+        self.assertEqual(insist(client, "EVAL", script, 1, "b", "IFEQ"), 1)
+        self.assertRegex(str(client.call("EVAL", script, 1, "b", "IFDEQ")), "^TOOLARGE .* steps")
 
     def test_an_export_has_whole_strings_unless_the_user_asks_for_pieces(self):
         client, = self.start()

@@ -118,9 +118,11 @@ Result<Mutation> compare_and_set(crdt::Replica& data, const Request& request, co
   const auto condition = ValueCondition::parse(request.args[0], request.args[1]);
   if (!condition) return {Errc::invalid, "found an unknown comparison, expected ifeq, ifne, ifdeq or ifdne"};
   if (!condition->has_valid_operand()) return {Errc::invalid, ValueCondition::kBadDigest};
-  auto found = string_at(data, request.key);
-  if (!found) return found.error();
-  std::optional<Bytes>& old = *found;
+  Response stored =
+      request.want_old ? get_string(data, request) : read_value(data, condition->read_of(request.key));
+  if (stored.outcome != Outcome::done) return error_with_cause(stored);
+  std::optional<Bytes> old;
+  if (stored.found) old = std::move(stored.value);
   Result<Mutation> out = Mutation{};
   if (condition->holds_for(old)) out = crdt::strings::set(data, request.key, request.value, dot, stamp);
   if (out && request.want_old && old) {

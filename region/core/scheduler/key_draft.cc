@@ -14,6 +14,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/limit_errors.h"
+#include "region/request/value_condition.h"
 
 namespace atolldb::region {
 
@@ -46,6 +47,14 @@ bool replaces_key(const Request& request, const crdt::Delta& delta) {
   if (request.op == Op::del) return delta.parts.front().name.tag == crdt::RowTag::header;
   if (!has_trait(request.op, op_table::kChangesTtl)) return has_trait(request.op, op_table::kReplacesKey);
   return std::ranges::none_of(delta.parts, &crdt::Part::adds_timer);
+}
+
+// Returns how many bytes of its string a valid `set_if` has read in order to compare or return them.
+size_t string_bytes_read(crdt::Replica& data, const Request& write, const crdt::Mutation& mutation) {
+  const auto condition = ValueCondition::parse(write.args.at(0), write.args.at(1));
+  if (!condition || write.want_old) return mutation.value.size();
+  const auto length = static_cast<size_t>(read_value(data, {.op = Op::getrange, .key = write.key}).number);
+  return condition->is_on_digest ? length : std::min(length, condition->operand.size());
 }
 
 bool only_sets_items(const Request& write) {
@@ -139,18 +148,27 @@ Response KeyDraft::perform(const Request& request, GrantList* grants, size_t rem
   if (choose_buffer(request)) return perform_on_buffer(request);
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
+  size_t row_bytes_before = row_bytes_;
+  // The rows of a sparse string are much smaller than its value.
+  const auto is_sparse = [&](size_t bytes) {
+    return bytes > row_bytes_ - row_bytes_before + kBytesOfResultRow;
+  };
   if (reads_key(request.op)) {
     crdt::Replica& shown = data();
-    const size_t row_bytes_before = row_bytes_;
+    row_bytes_before = row_bytes_;
     Response response = read_value(shown, request);
-    // The rows of a sparse string are much smaller than its value.
-    const bool is_sparse = response.value.size() > row_bytes_ - row_bytes_before + kBytesOfResultRow;
-    if (&shown == &stored_ || is_sparse || has_trait(request.op, op_table::kOnStringBytes))
+    if (&shown == &stored_ || is_sparse(response.value.size()) ||
+        has_trait(request.op, op_table::kOnStringBytes))
       count_results(response.value.size(), response.values);
     return response;
   }
   auto mutation = prepare(request, removal_limit);
   if (!mutation) return rejected(mutation.error());
+  if (meter_ != nullptr) {
+    const size_t bytes =
+        request.op == Op::set_if ? string_bytes_read(data(), request, *mutation) : mutation->value.size();
+    if (is_sparse(bytes)) count_results(bytes, {});
+  }
   if (grants != nullptr) grants->note_write(request, *mutation, stamp());
   apply(request, *mutation);
   return response_of(request, *mutation);

@@ -76,16 +76,17 @@ void getset(Call& call) {
   call.ask(std::move(request), render_value);
 }
 
-Request read_to_compare(BytesView key) {
-  Request request = request_of(Op::get, key);
+Request read_to_compare(BytesView key, const region::ValueCondition& condition) {
+  Request request = condition.read_of(key);
   region::arg::IsInternalRead::set(request, true);
   return request;
 }
 
 Routine delifeq(Conversation& c, const Node&) {
-  const Response stored = co_await c.ask(read_to_compare(c.words[1]));
+  const region::ValueCondition condition{.operand = c.words[2]};
+  const Response stored = co_await c.ask(read_to_compare(c.words[1], condition));
   if (c.failed(stored)) co_return;
-  if (!stored.found || stored.value != c.words[2]) co_return c.reply.integer(0);
+  if (!stored.found || !condition.holds_for(stored.value)) co_return c.reply.integer(0);
   const Response deleted = co_await c.ask(request_of(Op::del, c.words[1]));
   if (!c.failed(deleted)) c.reply.integer(1);
 }
@@ -97,7 +98,7 @@ Routine delex(Conversation& c, const Node&) {
     if (!condition) co_return c.reply.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
     if (!condition->has_valid_operand())
       co_return c.reply.error(Failure(ErrorCode::other, region::ValueCondition::kBadDigest));
-    const Response stored = co_await c.ask(read_to_compare(c.words[1]));
+    const Response stored = co_await c.ask(read_to_compare(c.words[1], *condition));
     if (stored.code == Errc::wrong_type)
       co_return c.reply.error("ERR Key should be of string type if conditions are specified");
     if (c.failed(stored)) co_return;
