@@ -19,6 +19,7 @@ void ReadTime::lay_over(const ReadTime& base) {
 void ReadTime::enter_key(const Replica& replica, BytesView prefix, const Row& string) {
   prefix_ = prefix;
   of_key_ = Lifetimes(string, now_ms_, [this, &replica](const TimerScope& scope) {
+    has_checked_anchor = true;
     return is_anchored(replica, prefix_, scope);
   });
 }

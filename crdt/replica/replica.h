@@ -33,6 +33,7 @@
 #include "crdt/deltas/conflict.h"
 #include "crdt/deltas/delta.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/replica/counted_keys.h"
 #include "crdt/replica/held_row.h"
 #include "crdt/replica/inspection.h"
 #include "crdt/replica/item_counts.h"
@@ -92,6 +93,8 @@ class Replica {
   const NamedItems& named_items() const { return named_; }
   ReadTime& read_time() const { return time_; }
   ItemCounts& counts() const { return counts_; }
+  // Has one element for each database, up to the highest that was counted. An element may be null.
+  std::vector<std::unique_ptr<CountedKeys>>& counted_keys() { return counted_keys_; }
 
   // -- The state that a checkpoint stores with the rows. Restoring may return Errc::corrupt or Errc::version.
   struct Snapshot {
@@ -114,8 +117,11 @@ class Replica {
   Type type(KeyView key) const;
   // Derives a key's type from one of its rows, during a walk over all rows. The first result other than
   // Type::none is the key's type. Returns nothing if the caller must ask type() instead. Requires: the key's
-  // earlier rows have been passed to this function.
-  std::optional<Type> type_by(const RowKeyParts& row, BytesView bytes);
+  // earlier rows have been passed to this function. If the key exists and may expire, `until_ms` gets a time
+  // before which the key does not expire.
+  std::optional<Type> type_by(const RowKeyParts& row, BytesView bytes, uint64_t& until_ms);
+  // Works like type(), and sets `until_ms` as type_by() does.
+  Type type(KeyView key, uint64_t& until_ms) const;
   // This mutator implements DEL: it removes all that this replica holds of the key. `dot` must be unused.
   Result<Mutation> del(KeyView key, const Dot& dot, Hlc hlc);
   // Caches the rows that a mutator has read, so that the merge of its delta need not read them again.
@@ -365,6 +371,7 @@ class Replica {
 
   LeafDigests digests_;
   mutable ItemCounts counts_;
+  std::vector<std::unique_ptr<CountedKeys>> counted_keys_;
   NamedItems named_;
   mutable SortIndexes sort_indexes_;
 

@@ -61,7 +61,9 @@ void Replica::apply_row(const KeyPlace& key, BytesView row_key, const std::optio
 LeafDigests::Checked Replica::check(size_t rows_max, size_t bytes_max) {
   LeafDigests::Checked out = digests_.check(rows_, rows_max, bytes_max);
   for (const uint32_t leaf : out.differing) counts_.restart_leaf(*this, leaf);
-  if (!out.differing.empty()) named_.restart_all();
+  if (out.differing.empty()) return out;
+  named_.restart_all();
+  counted_keys_.clear();
   return out;
 }
 
@@ -128,6 +130,7 @@ bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
     bool missing = false;
   };
   ensure(!steps_, "a merge in steps ends before a repair");
+  counted_keys_.clear();
   counts_.restart_leaf(*this, leaf);
   named_.restart_all();
   std::map<Bytes, std::optional<Digest>, std::less<>> own;
@@ -236,6 +239,7 @@ bool Replica::may_lack(const DotSet& clock, const std::vector<std::pair<BytesVie
 }
 
 void Replica::recount(uint32_t leaf) {
+  counted_keys_.clear();
   counts_.restart_leaf(*this, leaf);
   // No replica has these names, so the keys could never be listed, synced or backed up again.
   for (const Bytes& prefix : survey_leaf(rows_, digests_, leaf).nameless) {

@@ -79,6 +79,10 @@ using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 // does. Nodes before version 0.6 ignore this flag and the next.
 using SparesExpired = Flag<0x100, Op::set, Op::store_extents, Op::del, Op::hset>;
 using WithExpired = Flag<1, Op::keys>;  // The page also lists the expired keys that are still stored.
+// The page may count its keys in `hidden` instead of listing them, and then sets `found`.
+using MayCount = Flag<2, Op::keys>;
+using PageKeys =
+    Field<uint16_t, 0xffff00, Op::keys>;  // Unless this is 0, the page may end after so many keys.
 // Expiry times are data times, which mean the same at nodes with different leads (rule 67, format 15).
 using StoredTimes = Flag<0x1000, Op::type, Op::pieces, Op::add_piece>;
 using InExtents = Flag<1, Op::getrange>;

@@ -2,10 +2,13 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/base/prng.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
+#include "region/request/arguments.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;
@@ -64,4 +67,57 @@ TEST_CASE("keys: a page runs out of steps within a key, the key is listed once",
   } while (!request.args[0].empty());
   std::ranges::sort(listed);
   CHECK(listed == keys);
+}
+
+TEST_CASE("keys: a count follows writes and expiry, and walks only the changed leaves", "[region]") {
+  atolldb::testing::CoordinatorRig at;
+  at.node.host.walked_max = GENERATE(as<size_t>(), 1, 3, 2048);
+  crdt::Replica& data = at.partition.data();
+  Prng dice(at.node.host.walked_max);
+  Dot dot{at.dot.actor, 0};
+  const auto write = [&] {
+    const Bytes key = std::to_string(dice.below(1200));
+    const crdt::Hlc stamp = crdt::Hlc::from_wall(data.time());
+    region::Request request{.op = dice.chance(1, 4) ? region::Op::del : region::Op::set, .key = Key(key)};
+    if (dice.chance(1, 4)) {
+      request.op = region::Op::expire;
+      request.expiry = {region::Expiry::Kind::at, data.time() + 1 + dice.below(20)};
+    }
+    const auto mutation = region::mutate_value(data, request, {dot.actor, dot.counter + 1}, stamp);
+    if (!mutation->delta) return;
+    ++dot.counter;
+    data.apply(*mutation->delta);
+    storage::Batch batch;
+    at.node.held.rows.drain(batch);
+    at.commit(std::move(batch));
+  };
+  int64_t rows = 0;
+  // Each page may count with a chance of `thirds` in three, as if some coordinators were older.
+  const auto count = [&](uint32_t thirds, bool writes = false) {
+    size_t keys = 0;
+    rows = 0;
+    region::Request request{.op = region::Op::keys};
+    do {
+      region::arg::MayCount::set(request, dice.chance(thirds, 3));
+      const region::Response page = region::read_keys(at.node, at.partition, request).value();
+      keys += page.hidden + page.values.size() / 2;
+      rows += page.number >> kDatabases;
+      request.args = {page.value};
+      if (writes && dice.chance(1, 8)) write();
+    } while (!request.args[0].empty());
+    return keys;
+  };
+  data.set_time(1000);
+  data.counted_keys().push_back(std::make_unique<crdt::CountedKeys>());
+  for (int i = 0; i < 1500; ++i) write();
+  for (int round = 0; round < 30; ++round) {
+    data.set_time(data.time() + dice.below(5) - 1);
+    for (int i = 0; i < 10; ++i) write();
+    if (dice.chance(1, 2)) count(2, true);
+    const size_t listed = count(0);
+    REQUIRE(count(2) == listed);
+    REQUIRE(count(3) == listed);
+    REQUIRE(count(3) == listed);
+    REQUIRE(rows == 0);
+  }
 }

@@ -1,6 +1,7 @@
 #include "region/core/scheduler/key_batch.h"
 
 #include "region/core/operations/handlers.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
@@ -48,7 +49,9 @@ std::optional<Response> KeyBatch::take_and_list(const Request& keys) {
   const uint64_t time_ms = stored().time();
   term_.partition.finish_merge();
   if (stored().time() != time_ms) stored().set_time(time_ms);
-  Result<Response> page = read_keys(term_.node, term_.partition, keys);
+  Request listing = keys;
+  arg::MayCount::set(listing, false);  // The draft's writes and the user's rights apply to single keys.
+  Result<Response> page = read_keys(term_.node, term_.partition, listing);
   return page ? std::move(*page) : rejected(page.error());
 }
 

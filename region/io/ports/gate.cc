@@ -4,6 +4,7 @@
 #include "region/io/net/client_socket.h"
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
+#include "region/request/arguments.h"
 #include "region/request/node_report.h"
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/operation_rules.h"
@@ -83,6 +84,9 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   bool operates = false;
   Status comes = may_come(now, accepted);
   if (!access_->is_open()) {
+    // A count would include the keys that the user may not read.
+    if (arg::MayCount::of(accepted.request) && !access_->may(accepted.who, Need::all_read))
+      arg::MayCount::set(accepted.request, false);
     operates = need_of(accepted.request) == Need::operate;
     if (!RespServer::is_own(accepted.client) && comes)
       comes = resp::check_command_rules(*access_, accepted.who, accepted.request);

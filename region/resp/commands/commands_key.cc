@@ -93,6 +93,8 @@ uint64_t share_mark(const Conversation& c, const Node& node, uint64_t cursor) {
 // One SCAN returns at most kScanShownMax keys, whatever its COUNT. The other two constants govern how many
 // keys and partitions it examines when few keys match.
 constexpr size_t kScanShownMax = 10'000, kScanLooksMin = 1000, kScanPartitionsMax = 1024;
+// Each page is a quorum read, so smaller pages would multiply the duration of a whole iteration.
+constexpr size_t kScanPageKeysMin = 100;
 
 Routine scan(Conversation& c, const Node& node) {
   const auto options = scan_options(c, 1, Op::keys);
@@ -104,8 +106,12 @@ Routine scan(Conversation& c, const Node& node) {
   const WalkedPartitions partitions =
       mark != 0 ? own_share(node) : WalkedPartitions(node.placement, c.database);
   KeyWalk walk(options->cursor & kKeyCursorMax, partitions, true);
+  const bool filters = options->type || options->pattern.value_or("*") != "*";
+  const auto page_keys = static_cast<uint16_t>(filters ? 0 : std::max(wanted, kScanPageKeysMin));
   do {
-    std::vector<Response> pages = co_await c.ask_all(walk.ask(wanted - shown.size()));
+    std::vector<Request> requests = walk.ask(wanted - shown.size());
+    for (Request& request : requests) region::arg::PageKeys::set(request, page_keys);
+    std::vector<Response> pages = co_await c.ask_all(std::move(requests));
     if (c.any_failed(pages)) co_return;
     std::vector<Bytes> keys = walk.take(std::move(pages));
     for (size_t i = 0; i < keys.size(); i += 2) weight += key_weight(keys[i]);
@@ -190,7 +196,9 @@ Routine dbsize(Conversation& c, const Node& node) {
                 "connection first, or send DBSIZE to the standalone port"));
   WholeWalk walk(listed_partitions(c, node));
   do {
-    std::vector<Response> pages = co_await c.ask_all(walk.ask());
+    std::vector<Request> requests = walk.ask();
+    for (Request& request : requests) region::arg::MayCount::set(request, c.left_out.empty());
+    std::vector<Response> pages = co_await c.ask_all(std::move(requests));
     if (c.any_failed(pages)) co_return;
     walk.take(std::move(pages));
   } while (!walk.ended());
@@ -280,8 +288,8 @@ Routine object(Conversation& c, const Node& node) {
 constexpr uint64_t kFlush = kAllKeys | kWrite | kDangerous;
 
 constexpr Command kKeyCommands[] = {
-    {"dbsize", 1, kRead | kWalksDatabase | kPerNode, kKeyless, "server",
-     "Counts the keys of the region, one by one.", nullptr, dbsize},
+    {"dbsize", 1, kRead | kWalksDatabase | kPerNode, kKeyless, "server", "Counts the keys of the region.",
+     nullptr, dbsize},
     {"del", -2, kWrite | kOneStep | kReadsValues | kEachKey | kClears, key_range(kDeletes, 1, -1), "generic",
      "Deletes keys.", nullptr, del},
     {"exists", -2, kRead | kOneStep | kEachKey, key_range(kInspects, 1, -1), "generic",

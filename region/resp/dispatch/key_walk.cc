@@ -118,18 +118,20 @@ WholeWalk::WholeWalk(const WalkedPartitions& partitions)
       next_(next_walked(partitions.first, end_, skipped_)) {}
 
 std::vector<region::Request> WholeWalk::ask() {
-  size_t count = found_ == 0 ? 1 + 3 * pages_ : kKeysAtOnce * pages_ / found_;
+  size_t count = walked_ == 0 ? 1 + 3 * pages_ : kKeysAtOnce * pages_ / walked_;
   if (passed_ > 0) count = std::min(count, kRowsAtOnce * pages_ / passed_);
   count = std::clamp<size_t>(count, 1, kPartitionsAtOnce);
   std::vector<region::Request> requests;
   asked_.clear();
   while (requests.size() < count && !ended()) {
     const bool begun = !open_.empty();
-    const uint64_t cursor = begun ? open_.back() : first_cursor(next_, partitions_);
+    const uint64_t cursor = begun ? key_cursor(open_.back()) : first_cursor(next_, partitions_);
     asked_.push_back(begun ? partition_at(cursor, partitions_) : next_++);
-    if (begun) open_.pop_back();
     next_ = next_walked(next_, end_, skipped_);
     requests.push_back(page_from(cursor));
+    if (!begun) continue;
+    requests.back().args = {std::move(open_.back())};
+    open_.pop_back();
   }
   return requests;
 }
@@ -138,13 +140,17 @@ std::vector<Bytes> WholeWalk::take(std::vector<region::Response>&& pages) {
   std::vector<Bytes> keys;
   for (size_t i = 0; i < pages.size(); ++i) {
     const uint64_t cursor = key_cursor(pages[i].value);
-    if (is_inside(cursor, asked_[i], partitions_)) open_.push_back(cursor);
+    if (is_inside(cursor, asked_[i], partitions_))
+      open_.push_back(pages[i].found ? pages[i].value : key_place(cursor));
     met_ |= pages[i].number;
-    passed_ += static_cast<size_t>(pages[i].number >> kDatabases);
+    const auto rows = static_cast<size_t>(pages[i].number >> kDatabases);
+    const size_t listed = pages[i].values.size() / 2, counted = pages[i].found ? pages[i].hidden : 0;
+    passed_ += rows;
+    found_ += listed + counted;
+    walked_ += listed + std::min(counted, rows);
     append(keys, std::move(pages[i].values));
   }
   pages_ += pages.size();
-  found_ += keys.size() / 2;
   return keys;
 }
 

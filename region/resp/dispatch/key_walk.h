@@ -69,7 +69,8 @@ class WholeWalk {
   std::vector<Bytes> take(std::vector<region::Response>&& pages);
 
   bool ended() const { return open_.empty() && next_ == end_; }
-  size_t found() const { return found_; }  // keys
+  // Returns the number of keys, including those that pages have only counted (arg::MayCount).
+  size_t found() const { return found_; }
   // Whether keys of that database came by.
   bool has_met(uint8_t database) const { return (met_ >> database & 1) != 0; }
 
@@ -77,9 +78,9 @@ class WholeWalk {
   uint64_t partitions_, end_;
   std::vector<bool> skipped_;
   uint64_t next_;                // partition that nothing was asked of yet
-  std::vector<uint64_t> open_;   // cursors inside partitions that have more
+  std::vector<Bytes> open_;      // places inside partitions that have more
   std::vector<uint64_t> asked_;  // partitions, of the questions that are open
-  size_t found_ = 0, pages_ = 0, passed_ = 0;
+  size_t found_ = 0, walked_ = 0, pages_ = 0, passed_ = 0;
   int64_t met_ = 0;
 };
 
