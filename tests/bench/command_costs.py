@@ -123,16 +123,22 @@ class Meter:
     def read(self) -> Cost:
         while self.words(self.loop, "stat")[2] == "R":  # The CPU time of a running thread is not up to date.
             time.sleep(0.0002)
-        written = sum(int(self.words(task, "io")[3]) for task in self.log)
+        # Under many writes, the event loop of a lone node writes the log itself. Its replies do not count here.
+        written = sum(int(self.words(task, "io")[3]) for task in (self.loop, *self.log))
         return Cost(int(self.words(self.loop, "schedstat")[0]) / 1000, written)
 
     def read_when_idle(self) -> Cost:
         """Waits for the work that continues in the background, such as erasing the rows of a deleted key."""
         while True:
             before = self.read()
-            time.sleep(0.1)  # The node looks for such work every 80 ms.
-            if self.read().microseconds - before.microseconds < 3000:
+            # An idle node ticks every 100 ms, and may skip its search for such work in one tick.
+            if self.stays_idle() and self.stays_idle():
                 return before
+
+    def stays_idle(self) -> bool:
+        before = self.read()
+        time.sleep(0.1)
+        return self.read().microseconds - before.microseconds < 3000
 
 
 class Bench:
