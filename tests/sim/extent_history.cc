@@ -339,6 +339,8 @@ class ExtentHistory : ExtentRegions {
     for (const bool loses_bytes : {false, true}) check_readers_of_padding(loses_bytes);
   }
 
+  void nodes_list_losses() { check_losses_of_survivor(); }
+
   // -- Random histories
 
   void writes_in_turn() {
@@ -555,7 +557,8 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::large_loss_is_counted,
                                 &H::copy_meets_padding,
                                 &H::write_meets_padding,
-                                &H::nodes_wait_for_bytes};
+                                &H::nodes_wait_for_bytes,
+                                &H::nodes_list_losses};
   constexpr std::array kHistories{&H::writes_in_turn, &H::concurrent_bits, &H::concurrent_appends,
                                   &H::appends_and_deletes, &H::anything};
   const auto run =

@@ -279,6 +279,36 @@ void check_readers_of_padding(bool loses_bytes) {
          "padding stays");
 }
 
+void check_losses_of_survivor() {
+  Stage stage(1, 2, 1);
+  World& world = stage.world;
+  const auto write = [&](uint32_t machine, int64_t offset, Bytes value) {
+    Request request{.op = Op::setrange, .key = Key("k"), .value = std::move(value)};
+    request.amount = offset;
+    stage.call(machine, std::move(request));
+  };
+  const auto converge = [&] {
+    world.join(0, 1);
+    expect(stage.wait([&] { return world.converged(); }), "the regions do not converge");
+  };
+  write(0, 0, Bytes(5000, '.'));
+  converge();
+  world.cut(0, 1);
+  for (const uint32_t machine : {0U, 1U}) write(machine, 0, std::to_string(machine));
+  converge();
+  world.cut(0, 1);
+  write(0, crdt::kExtentBytes, "loser");
+  stage.call(0, {.op = Op::del, .key = Key("k")});
+  write(1, crdt::kExtentBytes, "winner");
+  converge();
+  const auto has_loser = [](const Bytes& entry) {
+    return region::decode_conflict(entry)->value.find("loser") != Bytes::npos;
+  };
+  for (const uint32_t machine : {1U, 0U})
+    expect(std::ranges::any_of(stage.call(machine, {.op = Op::conflicts, .key = Key("k")}).values, has_loser),
+           world.name(machine) + " does not list a loss of a string that has survived a delete");
+}
+
 std::function<Verdict()> begin_extent_story(World& world, const Plan& plan) {
   return [story = std::make_shared<ExtentStory>(world, plan)] { return story->finish(); };
 }

@@ -23,4 +23,8 @@ std::function<Verdict()> begin_extent_story(World& world, const Plan& plan);
 // bytes have arrived, or are known to be lost with all their disks.
 void check_readers_of_padding(bool loses_bytes);
 
+// Lets a string with a conflict survive a delete on whole nodes. Throws unless both regions list a new loss
+// that lies next to the earlier loss.
+void check_losses_of_survivor();
+
 }  // namespace atolldb::sim

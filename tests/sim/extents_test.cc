@@ -1,7 +1,7 @@
 #include <catch2/catch.hpp>
 
 #include "tests/sim/extent_history.h"
-#include "tests/sim/run.h"
+#include "tests/sim/plan.h"
 #include "tests/sim/swarm.h"
 
 namespace atolldb::sim {
@@ -34,14 +34,6 @@ TEST_CASE("extents: their scenario, every seed has TTLs, restores, several regio
     const Plan plan = make_plan(*scenario, seed);
     CHECK((plan.has_extents && plan.lasting_regions > 1 && has_right_clocks(plan) && !plan.faults.empty()));
   }
-}
-
-TEST_CASE("extents: a string with a conflict survives a delete, the deleting region lists its new losses") {
-  const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/extents.toml");
-  REQUIRE(scenario);
-  const RunResult result = run(make_plan(*scenario, 9'101'205));
-  if (result.violation) FAIL(result.violation->what);
-  CHECK(!result.verdicts.empty());
 }
 
 TEST_CASE("extents: more random histories, nothing is lost or mixed silently", "[.extent-seeds]") {

@@ -202,7 +202,7 @@ void ConflictIndex::look_at_extents(const KeyPlace& at, const crdt::SectionView&
     const bool has_loss = losses.has_any_at(slot);
     if (note(at, section.key, crdt::extent_row(0, slot), has_loss, batch))
       new_places.push_back(crdt::extent_row(0, slot));
-    if (!has_loss || slot <= crdt::kFirstExtentSlot) continue;
+    if (!has_loss || slot <= crdt::kFirstExtentSlot || canary("surviving_losses_not_listed")) continue;
     // Adjacent losses are listed at their first slot, which has left the index if the string was deleted.
     for (uint64_t before = slot - 1; before >= crdt::kFirstExtentSlot && !slots.contains(before); --before)
       if (!losses.has_any_at(before) || !note(at, section.key, crdt::extent_row(0, before), true, batch))
