@@ -1,6 +1,7 @@
 #include "tools/atoll/transfer/cluster/dump.h"
 
 #include <algorithm>
+#include <deque>
 #include <optional>
 #include <random>
 #include <utility>
@@ -9,6 +10,7 @@
 #include "region/request/request_backup.h"
 #include "tools/atoll/connect/calls.h"
 #include "tools/atoll/transfer/files/file.h"
+#include "tools/atoll/transfer/files/patches.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -206,6 +208,55 @@ class PieceJoiner {
   uint64_t until_ms_ = 0;
 };
 
+// Holds the pieces of the unfinished key or partition, and queues the finished pieces for the joiner. The
+// caller can thus work on one partition while the nodes read the next partition.
+class PieceQueue {
+ public:
+  PieceQueue(PieceJoiner& joiner, const std::string& spool_folder) : joiner_(joiner), spool_(spool_folder) {}
+
+  // Requires: no piece is held.
+  void add_finished(crdt::Piece&& piece) { finished_.push_back(std::move(piece)); }
+
+  Status hold(crdt::Piece&& piece) {
+    held_bytes_ += sizeof piece + piece.key.size();
+    for (const crdt::PieceItem& item : piece.items) held_bytes_ += sizeof item + item_bytes(item);
+    held_.push_back(std::move(piece));
+    for (; held_bytes_ > kDecodedBytesMax && !held_.empty(); held_.pop_front())
+      if (Status added = spool_.add(region::encode(held_.front())); !added) return added;
+    return ok();
+  }
+  void drop_held() {
+    held_.clear();
+    spool_.clear();
+    held_bytes_ = 0;
+  }
+  Status finish_held() {
+    if (Status released = release(); !released) return released;
+    finished_.swap(held_);
+    held_bytes_ = 0;
+    return spool_.drain([this](BytesView bytes) -> Status {
+      auto piece = region::decode_piece(bytes);
+      return piece ? joiner_.add(std::move(*piece)) : piece.error();
+    });
+  }
+
+  // Passes up to `count` finished pieces to the joiner.
+  Status release(size_t count = SIZE_MAX) {
+    for (; count > 0 && !finished_.empty(); --count, finished_.pop_front())
+      if (Status added = joiner_.add(std::move(finished_.front())); !added) return added;
+    return ok();
+  }
+
+ private:
+  // Beyond this size, all held pieces are in the spool.
+  static constexpr size_t kDecodedBytesMax = 4U << 20;
+
+  PieceJoiner& joiner_;
+  std::deque<crdt::Piece> finished_, held_;
+  Spool spool_;
+  size_t held_bytes_ = 0;
+};
+
 }  // namespace
 
 Error dump_failure(const Cluster& cluster, const Selection& selection, size_t partition,
@@ -229,23 +280,19 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
                    const DumpOptions& options) {
   Pages pages(cluster, selection, meter, options);
   PieceJoiner joiner(visit);
-  Spool held_back(options.spool_folder);  // the pieces of the unfinished key or partition
+  PieceQueue queue(joiner, options.spool_folder);
   uint64_t held_keys = 0;
   std::optional<Key> counted_key;
-  const auto release = [&joiner](BytesView bytes) -> Status {
-    auto piece = region::decode_piece(bytes);
-    return piece ? joiner.add(std::move(*piece)) : piece.error();
-  };
   while (!pages.at_end()) {
     auto page = pages.next();
     if (!page) return page.error();
     if (pages.has_rewound()) {
-      held_back.clear();
+      queue.drop_held();
       meter.uncount_keys(std::exchange(held_keys, 0));
       counted_key.reset();
     }
     if (pages.completes_earlier(*page)) {
-      if (Status released = held_back.drain(release); !released) return released.error();
+      if (Status finished = queue.finish_held(); !finished) return finished.error();
       held_keys = 0;
     }
     for (crdt::Piece& piece : page->pieces) {
@@ -258,10 +305,14 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
       // A slow reader may be the reason why the snapshot was lost.
       if (!pages.is_repeating()) meter.admit(piece.items.size());
       meter.advance_to(piece.hash);
-      Status added =
-          pages.is_unfinished(piece) ? held_back.add(region::encode(piece)) : joiner.add(std::move(piece));
-      if (!added) return added.error();
+      if (!pages.is_unfinished(piece))
+        queue.add_finished(std::move(piece));
+      else if (Status held = queue.hold(std::move(piece)); !held)
+        return held.error();
     }
+    const bool overlaps = options.keeps_groups && !pages.at_end();
+    if (Status released = queue.release(overlaps ? page->pieces.size() : SIZE_MAX); !released)
+      return released.error();
   }
   if (Status released = joiner.release(false); !released) return released.error();
   meter.finish();
