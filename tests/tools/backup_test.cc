@@ -135,6 +135,21 @@ TEST_CASE("backup: the last line of a key of several megabytes changes, the incr
   CHECK((backups.read() == keys));
 }
 
+// A leading blank keeps a line from the parser of flat objects.
+TEST_CASE("backup: any byte of a flat line changes, both parsers agree") {
+  const std::string line = R"({"hash":"00000000000000a1","key":"k","database":12,"value":"v w","stamp":"7"})";
+  for (size_t at = 0; at <= line.size(); ++at)
+    for (const char* other : {"", "\"", "\\", "\\n", ",", ":", "}", "0", ".5", "e1", "-", " ", "\n", "\xff"})
+      for (const bool head_only : {false, true}) {
+        const std::string text = std::string(line).replace(at, 1, other);
+        CAPTURE(text, head_only);
+        const auto flat = head_only ? parse_head(text) : parse_line(text);
+        const auto general = head_only ? parse_head(" " + text) : parse_line(" " + text);
+        REQUIRE(flat.has_value() == general.has_value());
+        if (flat) CHECK((flat->piece == general->piece));
+      }
+}
+
 TEST_CASE("backup: any flipped bit or missing end, is refused with the file's name") {
   const Backups backups;
   const std::string path = backups.take(one_key(R"({"key":"a","value":"1"})")).path;

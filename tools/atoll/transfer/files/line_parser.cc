@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/json_string.h"
 #include "crdt/base/score.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/rows/row_key.h"
@@ -128,8 +129,7 @@ class LineBuilder {
     line_.number = number;
   }
 
-  Result<Line> parse() && {
-    nlohmann::json::sax_parse(text_.data(), text_.data() + text_.size(), this);
+  Result<Line> finish() && {
     if (!mistake_.empty()) return {Errc::invalid, std::move(mistake_)};
     return std::move(line_);
   }
@@ -510,12 +510,49 @@ class LineBuilder {
   std::string mistake_;
 };
 
-}  // namespace
-
-Result<Line> parse_line(std::string_view text, uint64_t number) {
-  return LineBuilder(text, number, false).parse();
+// Gives the builder the same events as nlohmann's parser, which is much slower. Returns false unless the
+// text, as far as the builder reads it, is an object of plain strings and positive integers without blanks.
+bool parse_flat_object(std::string_view text, LineBuilder& builder) {
+  std::string token;
+  const auto skip = [&text](char expected) {
+    if (!text.starts_with(expected)) return false;
+    text.remove_prefix(1);
+    return true;
+  };
+  const auto take_string = [&] {
+    if (!skip('"')) return false;
+    text.remove_prefix(token.assign(text.data(), plain_json_length(text)).size());
+    return skip('"');
+  };
+  if (!skip('{') || !builder.start_object(0)) return false;
+  do {
+    if (!take_string()) return false;
+    if (!builder.key(token)) return true;
+    if (!skip(':')) return false;
+    if (text.starts_with('"')) {
+      if (!take_string() || !builder.string(token)) return false;
+      continue;
+    }
+    const std::string_view digits = text.substr(0, text.find_first_not_of("0123456789"));
+    const std::optional<uint64_t> number = whole_number(digits);
+    if (!number || digits.starts_with('0') || !builder.number_unsigned(*number)) return false;
+    text.remove_prefix(digits.size());
+  } while (skip(','));
+  return text == "}" && builder.end_object();
 }
 
-Result<Line> parse_head(std::string_view text) { return LineBuilder(text, 0, true).parse(); }
+Result<Line> build_line(std::string_view text, uint64_t number, bool head_only) {
+  if (LineBuilder flat(text, number, head_only); parse_flat_object(text, flat))
+    return std::move(flat).finish();
+  LineBuilder builder(text, number, head_only);
+  nlohmann::json::sax_parse(text.data(), text.data() + text.size(), &builder);
+  return std::move(builder).finish();
+}
+
+}  // namespace
+
+Result<Line> parse_line(std::string_view text, uint64_t number) { return build_line(text, number, false); }
+
+Result<Line> parse_head(std::string_view text) { return build_line(text, 0, true); }
 
 }  // namespace atolldb::tools::backup
