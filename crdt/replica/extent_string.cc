@@ -270,10 +270,7 @@ Row extent_item_row(const KeyState& key, uint64_t slot) {
   const Live& head = *winning_head(key.string());
   const ExtentString string(key, head);
   if (slot != kReachSlot) return row_of_extent_item(string.slot(slot), string.length());
-  Hlc begun;  // The head's timestamp would change this item with every write.
-  for (const uint64_t layer : string.layers())
-    begun = std::max(begun, root_of_layer(key, layer).value_or(Live()).hlc);
-  return row_of_slot_item(slot, {.hlc = begun, .value = std::to_string(string.length())});
+  return row_of_slot_item(slot, {.hlc = head.hlc, .value = std::to_string(string.length())});
 }
 
 void walk_extent_items(const KeyState& key, uint64_t first,

@@ -59,7 +59,7 @@ class PieceType {
                         Delta&) const {}
   // Corrects the items of a shown piece whose content depends on other rows.
   virtual void finish_dump(const Replica&, Piece&) const {}
-  // Appends the rows whose items finish_dump() may correct.
+  // Appends the rows whose items may change with any update of the key.
   virtual void add_dependent_rows(const KeyState&, std::vector<RowName>&) const {}
 
  protected:

@@ -18,7 +18,7 @@ struct DumpedKey {
 enum class DumpForm : uint8_t {
   all,
   whole_strings,   // A string in extents is one value, if it fits.
-  without_losses,  // No piece has the state `lost`.
+  without_losses,  // No piece has the state `lost`, or a sibling of a string in extents.
 };
 // Reads the key from the position `from`, or from its beginning if that is empty. One call returns at most
 // kPieceItemsMax items, and ends with the first item that takes it to 256 KiB. Errc::invalid.

@@ -116,7 +116,13 @@ class KeyDump {
     if (!make_room(position)) return;
     ItemContent content = piece_type(type).content_of(std::move(row), key_.name());
     const Bytes name = content.hidden.empty() ? Bytes() : content.item.name;
-    if (position.skip == 0) {
+    if (type == Type::string && shown_type_ == Type::extents) {
+      // The extents have the winning value. Each sibling becomes a hidden piece with its own expiry time.
+      std::vector<PieceValue>& values = content.item.values;
+      content.hidden.insert(content.hidden.begin(), std::move_iterator(values.begin() + 1),
+                            std::move_iterator(values.end()));
+      position.skip = std::max<size_t>(position.skip, 1);
+    } else if (position.skip == 0) {
       add(piece_of(type), std::move(content.item));
       ++position.skip;
     }
@@ -139,13 +145,13 @@ class KeyDump {
     });
   }
 
-  // The other values of a string in extents are dumped as hidden.
   void read_value() {
     const PieceType& type = piece_type(Type::string);
-    Row row =
-        is_expanded_ ? type.held(with_expanded_heads(key_), string_row()) : type.held(key_, string_row());
-    if (shown_type_ == Type::extents)
-      std::erase_if(row.live, [this](const Live& l) { return l.dot == winning_head(key_.string())->dot; });
+    const bool has_extents = shown_type_ == Type::extents;
+    if (has_extents && (form_ == DumpForm::without_losses || type.held(key_, string_row()).live.size() == 1))
+      return;
+    Row row = is_expanded_ || has_extents ? type.held(with_expanded_heads(key_), string_row())
+                                          : type.held(key_, string_row());
     if (!row.live.empty()) add_row(Type::string, {}, std::move(row));
   }
 

@@ -101,7 +101,7 @@ class Pieces(BackupTest):
                           ["SETRANGE", "b", 5, TEXT[5:6]]])
         events = self.changes("--pieces")
         self.assertEqual([(one["event"], one["type"], len(one["items"]), len(one["removed"]))
-                          for one in events], [("update", "pieces", 1, 1)])
+                          for one in events], [("update", "pieces", 2, 1)])
         self.tool("backup", "--to", self.path("backup"))
         self.tool("export", "--rdb", self.path("dump.rdb"))
         exported = self.tool("export")
@@ -160,6 +160,31 @@ class Pieces(BackupTest):
         pipeline(client, [["SET", "log", text, "PXAT", YEAR_2200_MS],
                           ["SET", "bits", bytes(5000) + b"@" + bytes(4999)]])
         self.assertTrue(found == [exported()] * 2)
+
+    def assert_backup_exports_alike(self, *options):
+        report = self.tool("backup", "--to", self.path("backup"), *options)
+        self.assertEqual(b"change feed" in report, "--full" not in options)
+        for form in ([], ["--pieces"]):
+            self.assertEqual(self.tool("export", "--from", self.path("backup"), *form), self.tool("export", *form))
+
+    def test_an_export_from_a_backup_has_the_time_of_the_latest_change(self):
+        client, = self.start()
+        client.call("APPEND", "log", TEXT)
+        for offset, options in enumerate((["--full"], [])):
+            client.call("SETRANGE", "log", offset, "changed")
+            self.assert_backup_exports_alike(*options)
+
+    def test_an_export_from_a_backup_has_the_siblings_of_a_string(self):
+        eu, us = self.start("eu,us")
+        self.cluster.cut("eu", "us")
+        pipeline(us, [["SET", "a", "loser", "PXAT", YEAR_2200_MS], ["APPEND", "b", "y" * 5000], ["SET", "c", 5],
+                      ["INCR", "c"], ["INCR", "d"], ["SADD", "e", "member"]])
+        for _ in range(20):
+            pipeline(eu, [["SETRANGE", key, 0, "x" * 6000] for key in "abcde"])
+        self.cluster.heal()
+        self.cluster.atoll("digest", "--wait", "100")
+        self.assertEqual(self.tool("export").count(b'"siblings"'), 3)
+        self.assert_backup_exports_alike("--full")
 
     def test_an_exported_string_has_its_siblings_and_its_latest_timestamp(self):
         eu, us = self.start("eu,us")

@@ -107,6 +107,10 @@ class ExtentPieces final : public PieceType {
     content.item.values.push_back({std::move(row.live.front().value), row.live.front().hlc.value});
     return content;
   }
+  // The item of the length has the string's timestamp, which every write changes.
+  void add_dependent_rows(const KeyState&, std::vector<RowName>& rows) const override {
+    rows.push_back(extent_row(0, kReachSlot));
+  }
   // put_back_extents() writes these pieces.
   size_t add_missing(const KeyState&, WantedItem&, std::vector<Part>&) const override { return 0; }
 };

@@ -48,7 +48,8 @@ Status export_backup(const Arguments& arguments, Meter& meter, const LineVisitor
   if (!chosen) return chosen.error();
   if (chosen->chain.newest().envelope().header.from_feed)
     arguments.warn(
-        "this backup is from the change feed, so changed keys lack their hidden values and conflict records");
+        "this backup is from the change feed, so changed keys lack their hidden values and conflict records, "
+        "and changed strings in pieces lack their siblings");
   Status walked = chosen->chain.walk([&](Line&& line) {
     meter.advance_to(line.piece.hash);
     if (!arguments.selection.has(line.piece.key)) return ok();
@@ -72,7 +73,8 @@ Status export_lines(const Arguments& arguments, Meter& meter, bool whole_strings
   return exported;
 }
 
-// Joins a backup's lines of a string in pieces into one line, if the string fits into one value.
+// Joins a backup's lines of a string in pieces into the line that a node sends for the whole string, if the
+// string fits into one value. The backup has the string's siblings as hidden lines behind its pieces.
 class WholeStringJoiner {
  public:
   explicit WholeStringJoiner(LineVisitor visit) : visit_(std::move(visit)) {}
@@ -81,15 +83,11 @@ class WholeStringJoiner {
     const bool has_extents = line.is_shown() && line.piece.kind == crdt::Piece::Kind::extents;
     if (has_extents && !is_joining() && !line.piece.items.empty()) begin(line.piece);
     if (!is_joining()) return visit_(std::move(line));
-    if (!has_extents) {
+    if (has_extents) {
+      add_extents(line.piece);
+    } else if (!add_sibling(line.piece)) {
       const Status released = release();
       return released ? visit_(std::move(line)) : released;
-    }
-    Bytes& value = whole_.piece.items.front().values.front().value;
-    for (const crdt::PieceItem& item : line.piece.items) {
-      if (crdt::is_length_item(item)) continue;
-      const uint64_t offset = crdt::offset_of_slot(crdt::slot_of_item(item));
-      if (offset < value.size()) crdt::plane_in(item).bytes().copy(&value[offset], value.size() - offset);
     }
     whole_.more = line.more;
     return line.more ? ok() : release();
@@ -106,6 +104,29 @@ class WholeStringJoiner {
     whole_.piece.until_ms = piece.until_ms;
     whole_.piece.items.emplace_back().values.push_back(
         {Bytes(crdt::length_in(first), '\0'), first.values.front().stamp});
+  }
+
+  void add_extents(const crdt::Piece& piece) {
+    Bytes& value = whole_.piece.items.front().values.front().value;
+    for (const crdt::PieceItem& item : piece.items) {
+      if (crdt::is_length_item(item)) continue;
+      const uint64_t offset = crdt::offset_of_slot(crdt::slot_of_item(item));
+      if (offset < value.size()) crdt::plane_in(item).bytes().copy(&value[offset], value.size() - offset);
+    }
+  }
+
+  // Returns false if the piece stays hidden. So does a sum of increments, which has no timestamp.
+  bool add_sibling(crdt::Piece& piece) {
+    if (piece.state != crdt::Piece::State::hidden || piece.kind != crdt::Piece::Kind::string ||
+        piece.items.size() != 1 || piece.items.front().values.size() != 1)
+      return false;
+    crdt::PieceItem& string = whole_.piece.items.front();
+    crdt::PieceValue& sibling = piece.items.front().values.front();
+    if (sibling.stamp == 0 || string.values.size() > crdt::kSiblingsMax ||
+        backup::value_bytes(string) + sibling.value.size() > crdt::kSiblingsBytesMax)
+      return false;
+    string.values.push_back({std::move(sibling.value), sibling.stamp, piece.until_ms});
+    return true;
   }
 
   const LineVisitor visit_;
