@@ -21,6 +21,14 @@ QUESTIONS = {
     "firewall": "operations/ports",
     "rate limiter": "tutorials/locks",
     "atoll_outbox_bytes": "reference/metrics",
+    "BUSY": "operations/troubleshooting",
+    "eviction": "operations/sizing",
+    "time complexity": "reference/performance",
+    "change password": "operations/users",
+    "how do I add a node?": "operations/nodes",
+    "error: NOPERM": "reference/redis",
+    "--sentinel-primary": "operations/migrating",
+    "kuberne": "operations/kubernetes",
 }
 RESULTS = "return [...document.querySelectorAll('.md-search-result__item > a:first-child')].map(a => a.pathname)"
 

@@ -109,7 +109,8 @@ def on_post_build(config: Any) -> None:
     """Writes the scripts of theme/offline.js. The internals have their own index, so that they hide no user's page."""
     folder = Path(config.site_dir, "search")
     worker, = folder.parent.glob("assets/javascripts/workers/search.*.js")
-    (folder / "worker.js").write_text("searchWorker = " + json.dumps(worker.read_text()))
+    ranking = Path(__file__).with_name("ranking.js")
+    (folder / "worker.js").write_text("searchWorker = " + json.dumps(worker.read_text() + "\n" + ranking.read_text()))
     index = json.loads((folder / "search_index.json").read_text())
     (folder / "search_index.json").unlink()
     for part, is_internal in (("manual", False), ("internals", True)):

@@ -5,6 +5,8 @@
   const field = document.forms.search.query;
   field.placeholder = `Search the ${part}`;
   window.__search = {
+    // The theme would read the punctuation of "--whole" or "error: BUSY" as operators, and find nothing.
+    transform: (text) => text.replace(/[^\w.']+/g, " ").trim(),
     worker: URL.createObjectURL(new Blob([window.searchWorker], { type: "text/javascript" })),
     index: new Promise((resolve) => {
       const script = Object.assign(document.createElement("script"), { src: index });
