@@ -112,7 +112,9 @@ def on_post_build(config: Any) -> None:
     ranking = Path(__file__).with_name("ranking.js")
     (folder / "worker.js").write_text("searchWorker = " + json.dumps(worker.read_text() + "\n" + ranking.read_text()))
     index = json.loads((folder / "search_index.json").read_text())
-    (folder / "search_index.json").unlink()
+    empty = json.dumps({**index, "docs": []})
+    (folder / "search_index.json").write_text(empty)
+    (folder / "search_index.js").write_text("var __index = " + empty)
     for part, is_internal in (("manual", False), ("internals", True)):
         entries = [entry for entry in index["docs"] if entry["location"].startswith("docs/internals/") == is_internal]
         (folder / (part + ".js")).write_text("searchIndex = " + json.dumps({**index, "docs": entries}))

@@ -9,7 +9,8 @@
   const { field } = lunr.Builder.prototype;
   lunr.Builder.prototype.field = function (name, options) {
     if (name !== "title") return field.call(this, name, options);
-    this.pipeline.add(lunr.stemmer);
+    this.pipeline.reset();
+    this.pipeline.add(lunr.trimmer, lunr.stopWordFilter, lunr.stemmer);
     return field.call(this, name, { ...options, boost: HEADING_BOOST });
   };
 

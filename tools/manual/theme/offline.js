@@ -4,14 +4,24 @@
   const { part, index } = document.currentScript.dataset;
   const field = document.forms.search.query;
   field.placeholder = `Search the ${part}`;
-  window.__search = {
-    // The theme would read the punctuation of "--whole" or "error: BUSY" as operators, and find nothing.
-    transform: (text) => text.replace(/[^\w.']+/g, " ").trim(),
-    worker: URL.createObjectURL(new Blob([window.searchWorker], { type: "text/javascript" })),
-    index: new Promise((resolve) => {
-      const script = Object.assign(document.createElement("script"), { src: index });
-      script.onload = () => resolve(window.searchIndex);
-      field.addEventListener("focus", () => document.head.append(script), { once: true });
-    }),
+  const loaded = new Promise((resolve) => {
+    const script = Object.assign(document.createElement("script"), { src: index });
+    script.onload = () => resolve(window.searchIndex);
+    field.addEventListener("focus", () => document.head.append(script), { once: true });
+  });
+  // Version 8 of the theme takes its index from here. Version 9 loads an empty index, which postMessage() fills.
+  window.__search = { index: loaded };
+
+  window.Worker = class extends Worker {
+    constructor() {
+      super(URL.createObjectURL(new Blob([window.searchWorker], { type: "text/javascript" })));
+    }
+
+    // A message holds a question or the index. The theme would read the punctuation of "error: BUSY" as an operator.
+    async postMessage({ type, data }) {
+      const { docs } = await loaded;
+      const isQuestion = typeof data === "string";
+      super.postMessage({ type, data: isQuestion ? data.replace(/[^\w.']+/g, " ").trim() : { ...data, docs } });
+    }
   };
 }
