@@ -166,6 +166,8 @@ class TransactionCommands {
   // Requires: next() has returned a request.
   virtual void answer(Response&& response) = 0;
   virtual size_t reply_bytes() const = 0;
+  // Returns the memory of the values that the running command has read and still keeps.
+  virtual size_t held_bytes() const = 0;
   // Returns the steps that the commands have spent on their own computations since the previous call.
   virtual uint64_t take_steps() = 0;
   virtual std::vector<Bytes> take_replies() = 0;

@@ -321,6 +321,8 @@ foreach name : ['FromRedis', 'ToRedis', 'BetweenClusters']
 endforeach
 test('cluster large copies', python, args: [files('large_copies_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 7200)
+test('cluster concurrent copies', python, args: [files('concurrent_copies_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 test('cluster dump', python, args: [files('dump_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster import safety', python, args: [files('import_safety_test.py')], env: {'ATOLL': atoll_exe.full_path()},

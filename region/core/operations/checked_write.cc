@@ -53,6 +53,7 @@ class CheckedWrite final : public TransactionCommands {
   size_t reply_bytes() const override {
     return checks_.is_command ? commands_->reply_bytes() : reply_.size();
   }
+  size_t held_bytes() const override { return commands_->held_bytes(); }
   uint64_t take_steps() override { return commands_->take_steps(); }
   std::vector<Bytes> take_replies() override {
     return {Bytes(1, static_cast<char>(result_)), std::move(reply_), std::move(context_)};

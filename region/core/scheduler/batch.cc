@@ -62,6 +62,12 @@ Error too_many_keys(KeyView key) {
 
 bool Batch::is_long() const { return metered_rows_ >= kRowsOfLongTransaction; }
 
+size_t Batch::memory_bytes() const {
+  constexpr size_t kBytesBesideRow = 64;
+  return draft_.value_bytes() + kBytesBesideRow * draft_.rows_changed() +
+         (commands_ ? commands_->held_bytes() : 0);
+}
+
 bool Batch::is_full() const {
   return ended_ >= kBatchedRequestsMax || weight_ >= kBatchWeightMax ||
          draft_.further_bytes() >= kSharedUpdateBytesMax;

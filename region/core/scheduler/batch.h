@@ -56,6 +56,8 @@ class Batch final : KeyDraft::Meter {
   const GroupDraft& draft() const { return draft_; }
   // Returns the size of the replies of the running transaction, or else of the latest transaction.
   size_t reply_bytes() const { return commands_ ? commands_->reply_bytes() : 0; }
+  // Estimates the memory of the draft and of the running command. Replies and scripts have their own bounds.
+  size_t memory_bytes() const;
   // Returns the script in which the request has paused, or nullptr.
   const ScriptRun* paused_script() const { return script_.get(); }
   // Undoes the script, if any, in which the request has just paused for the first time. The next call of

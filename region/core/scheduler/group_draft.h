@@ -99,7 +99,8 @@ class GroupDraft {
   bool needs_several_updates() const { return needing_several_ > 0; }
   bool has_overtaken_move() const { return gate_ != nullptr && gate_->has_overtaken_move(); }
   size_t rows_changed() const { return rows_; }
-  // Estimates the size of the buffered values of all keys but the first.
+  // These estimate the size of the buffered values of all keys, and of all keys but the first.
+  size_t value_bytes() const { return bytes_; }
   size_t further_bytes() const { return bytes_ - first_.bytes; }
   KeyView latest_key() const { return latest_->key; }
   size_t further_keys() const { return further_.size(); }

@@ -8,6 +8,11 @@ namespace atolldb::region {
 namespace {
 // This limits the total size of the requests whose writes a node's unfinished transactions are buffering.
 constexpr size_t kOpenDraftBytesMax = 256U << 20;
+// A smaller transaction takes no place in the DraftLine.
+constexpr size_t kLinedUpBytesMin = 1U << 20;
+// Beyond the first two limits, a transaction waits. The second keeps the line moving under a steady load. A
+// transaction with locks must not wait, so it is refused, at a higher limit.
+constexpr size_t kLineBytesMax = 64U << 20, kLinePassingBytesMax = 8U << 20, kLineLockedBytesMax = 128U << 20;
 }  // namespace
 
 KeyBatch::KeyBatch(Term& term, KeyWaits& waits, const Request& first, const KeyDraft::Setting& setting)
@@ -41,6 +46,21 @@ bool KeyBatch::add_part(const Request& part) {
   parts += part.value.empty() ? 0 : 1;
   bytes_ += part.value.size();
   return (node_bytes_ += part.value.size()) <= kOpenDraftBytesMax;
+}
+
+bool KeyBatch::try_keep_memory(const Request& transaction) {
+  // Simulated nodes with small steps let small transactions wait, too.
+  const auto scaled = [this](size_t limit) {
+    return limit * std::clamp<size_t>(term_.node.clears.at_once_max, 1, crdt::kClearedAtOnceMax) /
+           crdt::kClearedAtOnceMax;
+  };
+  const size_t bytes = std::max<size_t>(1, batch.memory_bytes());
+  if (!memory && bytes < scaled(kLinedUpBytesMin)) return true;
+  if (!memory) memory = std::make_shared<DraftLine::Place>(term_.work.draft_line, name, term_.partition.id);
+  if (!runs_under_locks(transaction))
+    return memory->try_resize(bytes, scaled(kLineBytesMax), scaled(kLinePassingBytesMax));
+  // A commit is not refused, because the transaction's other groups may be committed already.
+  return memory->try_resize(bytes, is_uncommitted(transaction) ? kLineLockedBytesMax : SIZE_MAX, SIZE_MAX);
 }
 
 // The page also visits the keys of the partition's other groups, so none of them may be half merged.

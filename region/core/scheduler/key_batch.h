@@ -13,6 +13,11 @@
 
 namespace atolldb::region {
 
+inline bool runs_under_locks(const Request& transaction) {
+  return transaction.passes_holds || stays_open(transaction) ||
+         has_flag(transaction, TransactionFlag::continues);
+}
+
 struct KeyBatch final : private GroupDraft::Gate {
   // Once its keys have expired this often, a request takes its whole group, and makes reads wait, too. Nobody
   // can then see that further keys expire.
@@ -28,6 +33,8 @@ struct KeyBatch final : private GroupDraft::Gate {
   // Counts one request of an unfinished transaction. Returns false if the requests of all unfinished
   // transactions on this node are too large.
   bool add_part(const Request& part);
+  // Counts the memory that a transaction keeps after its turn. Returns false if the batch has to be dropped.
+  bool try_keep_memory(const Request& transaction);
   // Records the first expiry time of the keys that have been used so far.
   void note_expiry(const KeyWaits::Waiter& first) {
     expires_ms = batch.draft().first_expiry(first.expiries >= kExpiriesMax);
@@ -55,7 +62,8 @@ struct KeyBatch final : private GroupDraft::Gate {
   uint32_t parts = 0;
   // The present request has a place in the line of long scripts once it has paused inside a script.
   std::unique_ptr<ScriptTurns::Place> place;
-  bool feeds_blocked_clients = false;  // A request may have filled a key on which clients block.
+  std::shared_ptr<DraftLine::Place> memory;  // This is nullptr while the batch is small.
+  bool feeds_blocked_clients = false;        // A request may have filled a key on which clients block.
 
  private:
   bool take(KeyView key) override { return key == running_->request.key || waits_.take_key(*running_, key); }

@@ -41,6 +41,8 @@ constexpr const char* kKeysKeepExpiring =
 constexpr const char* kHoldHasEnded =
     "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
     "this command has not";
+constexpr const char* kOpenDraftsTooLarge =
+    "the open transactions of this node are too large; try again soon";
 constexpr const char* kDraftWasLost =
     "the command has lost its hold on one of its keys, and nothing was done to that key; try again";
 
@@ -112,6 +114,7 @@ void KeyScheduler::run_due() {
 
 void KeyScheduler::take_turn(const ScriptTurns::Turn& turn) {
   if (!term_.active) return;
+  if (turn.only_wakes) return run_ready();
   if (turn.reads_snapshot) return read_snapshot(turn.key);
   const KeyWaits::Waiter* first = waits_.next_ready(turn.key);
   // Batched writes count no steps.
@@ -171,6 +174,10 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return start_again(key, *first);
   if (!term_.work.kept_replies.has_room_for(first->request, batch.reply_bytes()))
     return fail_first(key, {Errc::busy, kNoRoomToKeepReplies});
+  if (is_transaction(first->request.op) && !may_leave_queue &&
+      (ran->progress == Batch::Progress::paused || stays_open(first->request)) &&
+      !open->try_keep_memory(first->request))
+    return give_up_memory(key, *first);
   if (ran->progress == Batch::Progress::paused) {
     if (!waits_.try_pause(*first)) return start_again(key, *first);
     line_up(*open);
@@ -331,6 +338,7 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   }
   term_.partition.data().set_time(setting.stamp.wall_ms());
   first.batch = std::make_shared<KeyBatch>(term_, waits_, request, setting);
+  first.batch->memory = std::move(first.awaited_memory);
   if (first.removal) resume_removal(first, is_current);
   return ok();
 }
@@ -344,6 +352,15 @@ bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
     return true;
   if (term_.work.large_draft.expired()) term_.work.large_draft = open;
   return open->is_growing();
+}
+
+// The claim keeps the request's place at its keys, and lets the holders of locks pass.
+void KeyScheduler::give_up_memory(const Key& key, KeyWaits::Waiter& first) {
+  if (runs_under_locks(first.request)) return fail_first(key, {Errc::busy, kOpenDraftsTooLarge});
+  first.awaited_memory = std::move(first.batch->memory);
+  waits_.claim_of(first);
+  waits_.undo(first);
+  waits_.end_turn(key);
 }
 
 // Gives a script a place when it first pauses. If too many scripts are ahead, the script is cancelled, so
@@ -439,9 +456,7 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
   // Only the first commands need a read quorum. Afterwards, the transaction's lock keeps the key unchanged.
   // Later commands on several keys may have taken a further key.
   const bool needs_confirming = (open->parts == 0 || has_several_keys(part.waiter)) && !request.value.empty();
-  if (!open->add_part(request))
-    return waits_.refuse(part.waiter,
-                         {Errc::busy, "the open transactions of this node are too large; try again soon"});
+  if (!open->add_part(request)) return waits_.refuse(part.waiter, {Errc::busy, kOpenDraftsTooLarge});
   if (takes_only_removals(term_) && !draft.only_removes())
     return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
   open->note_expiry(part.waiter);

@@ -67,6 +67,7 @@ class KeyScheduler {
   void keep_read_keys(std::span<const Finished> all, const Dot& update);
   void line_up(KeyBatch& open);
   bool wait_in_line(const Key& key, KeyBatch& open);
+  void give_up_memory(const Key& key, KeyWaits::Waiter& first);
   bool try_grow(const std::shared_ptr<KeyBatch>& open);
   Result<Batch::Ran> run_request(KeyBatch& open, KeyWaits::Waiter& waiter, uint64_t& steps_left);
   bool may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next, KeyBatch& open) const;

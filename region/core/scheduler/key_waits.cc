@@ -289,6 +289,7 @@ bool KeyWaits::is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const 
 bool KeyWaits::must_wait(Waiter& first) {
   if (is_held_back(first.request)) return true;
   if (first.batch) return false;
+  if (first.awaited_memory && !first.awaited_memory->is_first()) return true;
   if (first.removal && locks_.is_unsettled(first.request, first.request.key)) return true;
   claim_declared(first);
   KeyClaim* held = locks_.held_by(first.request);

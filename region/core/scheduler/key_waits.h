@@ -14,6 +14,7 @@
 // - It writes, and an earlier coordinator's write of its group is pending (rule 47).
 // - It is a conditional write, and the partition's pending writes are at their size limit. Such writes get
 //   room in the order of their tickets, whatever their keys and kinds.
+// - It is a large transaction that has lacked memory, and is not yet the first of the node's DraftLine.
 // - It is a read that has waited before, and many large replies are in flight.
 //
 // A request on several keys waits in the queue of Request::key. From the head of that queue, it claims its
@@ -69,6 +70,7 @@ class KeyWaits {
     bool is_long_running = false;
     bool had_room = false;  // The request has been given its turn after it had waited for room.
     std::shared_ptr<RemovalState> removal = nullptr;
+    std::shared_ptr<DraftLine::Place> awaited_memory = nullptr;
 
     bool is_partly_done() const { return removal && removal->latest_update; }
     KeyLocks::Asker asker() const { return {request, ticket, claim.get(), pauses}; }

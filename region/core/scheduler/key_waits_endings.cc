@@ -15,6 +15,9 @@ constexpr const char* kLongTransaction =
     "the request timed out during a large transaction on its key; send smaller transactions";
 constexpr const char* kLongMerge = "the request timed out while a large update of its key was being merged";
 constexpr const char* kLongHold = "the request timed out while commands on several keys held its key";
+constexpr const char* kLongLine =
+    "nothing was done: the request timed out while other large commands used the memory for them; send fewer "
+    "at once";
 constexpr const char* kTooFewUp = "nothing was done: too few replicas of the key are up for a write";
 constexpr const char* kBehindTooFewUp =
     "nothing was done: too few replicas of the key are up for an earlier write, which this request follows";
@@ -81,6 +84,11 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     const bool is_idle =
         serves && !in_turn_.contains(at->first) && !partition_.conditional.waits_for(at->first);
     if ((is_idle || held_back_.contains(at->first)) && !must_wait(first)) released_.push_back(at->first);
+    // The first of the DraftLine leaves the line if it cannot begin, since it may be waiting for a later one.
+    for (Waiter& waiter : at->second)
+      if (waiter.awaited_memory && waiter.awaited_memory->is_first() &&
+          (&waiter != &first || !serves || partition_.conditional.waits_for(at->first) || must_wait(first)))
+        waiter.awaited_memory.reset();
     const bool awaits_slow_update = partition_.awaits_merge(first.request) ||
                                     (commits_slowly && partition_.conditional.waits_for(at->first));
     const bool is_claimed =
@@ -105,6 +113,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
       // A retried increment may have run before, so it cannot be rejected as not done.
       if (waiter.to.unsure)
         return_to_router(waiter);
+      else if (code == Errc::timeout && waiter.awaited_memory && !first_lacks_quorum)
+        refuse(waiter, {code, kLongLine});
       else if (code == Errc::timeout && has_holder && !first_lacks_quorum)
         refuse(waiter, {code, kLongHold});
       else if (code == Errc::timeout && partition_.awaits_merge(waiter.request))

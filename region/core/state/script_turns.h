@@ -42,6 +42,7 @@ class ScriptTurns {
     Key key;
     bool reads_snapshot = false;  // The turn is that of the key's SnapshotReads, and not of its queue.
     uint64_t paused_alone = 0;    // This identifies a paused script without a key, or is 0.
+    bool only_wakes = false;      // The partition only checks whether its waiting requests may run.
   };
 
   class Place {

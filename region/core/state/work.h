@@ -13,6 +13,7 @@
 #include "region/core/state/awaited_keys.h"
 #include "region/core/state/conflict_counts.h"
 #include "region/core/state/disk_shares.h"
+#include "region/core/state/draft_line.h"
 #include "region/core/state/effects.h"
 #include "region/core/state/huge_update.h"
 #include "region/core/state/kept_replies.h"
@@ -90,6 +91,7 @@ struct Work {
   WriteWindows writes;
   DiskShares disk_shares;
   ScriptTurns scripts;
+  DraftLine draft_line{scripts};
   Watches watches;
   TrackedKeys tracked;
   AwaitedKeys awaited;

@@ -119,6 +119,22 @@ bool Conversation::refuse_to_keep(size_t values, BytesView key) {
   return true;
 }
 
+bool Conversation::try_hold(size_t bytes) {
+  constexpr size_t kSmallResultBytesMax = 1U << 20;
+  Room* const room = hold_.room();
+  if (!stores_result || kept_ <= kSmallResultBytesMax || reserve_ || is_in_group || room == nullptr ||
+      !room->is_half_full())
+    return hold_.grow(bytes);
+  // The command restarts as a transaction first, because a later restart would lose the reserve.
+  if (!is_buffered && !std::exchange(writes_portions, true)) return hold_.grow(bytes);
+  reserve_ = room->try_take_reserve();
+  if (!reserve_) return false;
+  Hold moved(*reserve_);
+  if (!moved.grow(hold_.bytes() + bytes)) return false;
+  hold_ = std::move(moved);
+  return true;
+}
+
 void Conversation::bound(const region::Request& request, region::Response& response) {
   const size_t bytes = bytes_of_values(response), held = bytes + response.values.size() * kApartBytes;
   answer_bytes_ += bytes;
@@ -127,7 +143,7 @@ void Conversation::bound(const region::Request& request, region::Response& respo
     response = region::rejected(Errc::too_large, why_too_large());
     size_error_lacks_key_ = kept_ == 0 || request.key.bytes().empty();
     if (!size_error_lacks_key_) region::name_key_in(response.message, request.key.bytes());
-  } else if (!hold_.grow(held)) {
+  } else if (!try_hold(held)) {
     response = region::rejected(
         Errc::busy, "this node's buffer for values that commands are reading is full; try again soon");
   }

@@ -224,6 +224,7 @@ class Conversation {
   bool ask_next_page(Response& page);
   // Replaces a response with an error if it exceeds the memory limits.
   void bound(const region::Request& request, region::Response& response);
+  bool try_hold(size_t bytes);
   size_t held_bytes_max() const { return stores_result ? kStoredHeldBytesMax : kHeldBytesMax; }
   std::string why_too_large() const;
   void remove_left_out(const region::Request& request, region::Response& page) const;
@@ -233,6 +234,7 @@ class Conversation {
   std::vector<region::Request> asked_;
   std::vector<region::Response> answers_;
   size_t sent_ = 0, answered_ = 0, questions_ = 0;
+  std::shared_ptr<Room> reserve_;  // If this is set, it is the room of `hold_`.
   Hold hold_;
   size_t command_bytes_;              // the part of hold_ that is reserved for the command itself
   size_t kept_bytes_ = 0, kept_ = 0;  // the size of the kept responses, without and with overhead

@@ -4,6 +4,7 @@
 // on ten thousand of them (G9); past this one a command is answered BUSY, and nothing of it has happened.
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "crdt/base/bytes.h"
@@ -27,6 +28,16 @@ class Room {
   void give_back(size_t bytes) { bytes_ -= bytes; }
   size_t bytes() const { return bytes_; }
 
+  // Large STORE commands fill only half of the room. One of them at a time continues in a reserve, so that
+  // they cannot all refuse each other. try_take_reserve() returns nullptr while the reserve has an owner.
+  bool is_half_full() const { return bytes_ > bytes_max_ / 2; }
+  std::shared_ptr<Room> try_take_reserve() {
+    if (!reserve_.expired()) return nullptr;
+    auto reserve = std::make_shared<Room>(bytes_max_);
+    reserve_ = reserve;
+    return reserve;
+  }
+
   // Replies that clients have not taken, as whoever writes them says. A large one that is still to be made
   // has to fit beside them; half of the room is for clients that have none waiting.
   void set_unread(size_t bytes) { unread_ = bytes; }
@@ -37,6 +48,7 @@ class Room {
  private:
   const size_t bytes_max_;
   size_t bytes_ = 0, unread_ = 0;
+  std::weak_ptr<Room> reserve_;
 };
 
 // A part of the room, given back with its owner.
@@ -64,6 +76,7 @@ class Hold {
     bytes_ = bytes;
   }
   size_t bytes() const { return bytes_; }
+  Room* room() const { return room_; }
 
  private:
   Room* room_ = nullptr;

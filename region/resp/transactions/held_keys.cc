@@ -260,13 +260,13 @@ bool HeldKeys::accept(const region::Response& response, bool of_part) {
 }
 
 // Returns false if the reply ends the run. A lone STORE command that was refused before any write
-// keeps its reply so that it is not tried again without locks.
+// keeps its reply so that it is not tried again without locks. After BUSY, it is tried again with locks.
 bool HeldKeys::accept_reply(uint32_t command, Conversation& ended, const RefusalCheck& check) {
   std::optional<Error> refusal = check.refusal_in(ended.output);
   const auto destroys = [](const QueuedCommand& later) { return may_destroy_unread(*later.command); };
   if (ended.is_cut_short && std::ranges::any_of(std::span(plan_.commands()).subspan(command), destroys))
     refusal = {Errc::too_large, kWriteAfterShortRead};
-  if (refusal && (!plan_.is_lone() || ended.writes_portions ||
+  if (refusal && (!plan_.is_lone() || ended.writes_portions || refusal->code == Errc::busy ||
                   plan_.commands()[command].command->has(Command::kIsolated))) {
     outcome_.failure = region::rejected(*refusal);
     return false;

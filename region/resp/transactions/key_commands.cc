@@ -51,7 +51,7 @@ bool repeats_its_key(const Command& command, std::span<const BytesView> words) {
 }
 
 // The memory budget (Room) is unlimited, because a command that was refused for lack of memory would leave a
-// gap in the transaction. Each command has size limits of its own.
+// gap in the transaction. The coordinator bounds held_bytes() for the transaction as a whole.
 KeyCommands::KeyCommands(const Node& node, uint64_t seed) : node_(node), random_(seed) {
   node_.room = std::make_shared<Room>(SIZE_MAX / 2);
 }

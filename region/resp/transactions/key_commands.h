@@ -45,6 +45,7 @@ class KeyCommands final : public region::TransactionCommands {
   Result<const region::Request*> next(const region::Request& transaction) override;
   void answer(region::Response&& response) override;
   size_t reply_bytes() const override { return reply_bytes_; }
+  size_t held_bytes() const override { return node_.room->bytes(); }
   uint64_t take_steps() override { return std::exchange(steps_, 0); }
   std::vector<Bytes> take_replies() override { return std::move(replies_); }
   std::vector<Bytes> end_part() override;
