@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/resp/protocol/script_digest.h"
 #include "region/script/commands.h"
 #include "region/script/fiber.h"
@@ -242,7 +243,8 @@ class LuaInterpreter::Execution final : public Running {
     run_.commands.begin(run_);
     const bool ended =
         machine_->sandbox.call(code, run_, slice_, argument_bytes_of(script_), run_protected, &outcome_);
-    if (run_.fatal_error.empty() && (run_.budget.is_spent() || !ended)) run_.refusal = Errc::too_large;
+    const bool is_beyond_limit = run_.fatal_error.empty() && (run_.budget.is_spent() || !ended);
+    if (is_beyond_limit) run_.refusal = Errc::too_large;
     if (!run_.fatal_error.empty())
       outcome_.error = run_.fatal_error + place_of_error(run_);
     else if (run_.budget.is_spent())
@@ -255,6 +257,8 @@ class LuaInterpreter::Execution final : public Running {
                   " MiB or than the memory that is left, or is nested too deeply, and nothing was done: "
                   "let it return less")
               .text;
+    if (outcome_.error && is_beyond_limit && context_.key != nullptr && !script_.key.empty())
+      region::name_key_in(*outcome_.error, script_.key.bytes());
     if (run_.undeclared_reads) run_.undeclared_reads->add_notice_to(run_.messages);
     if (!outcome_.error) pubsub::put_messages_before(outcome_.ran.reply, std::move(run_.messages));
   }

@@ -50,6 +50,23 @@ class RespStrangeTest(SharedClusterTest):
             sender.join()
             self.assertEqual(client.call("GET", "beside"), b"%d" % count)
 
+    def test_size_errors_name_keys_and_no_other_arguments(self):
+        large, encode = b"x" * (17 << 20), Client.encode
+        cases = [(encode("MSET", "a", "secret", "k\r\n", large, "c", "v"), r" (key 'k\x0d\x0a')"),
+                 (encode("EVAL", "return 1", 1, "k", "secret", large), " (key 'k')"),
+                 (encode("AUTH", "secret", large), " are allowed"),
+                 (b"*1048577\r\n$4\r\nSADD\r\n" + b"$1\r\nk\r\n" * 1048576, " (key 'k')"),
+                 (b'SET "k 1" "' + b"z" * 70000 + b'"\r\n', " (key 'k 1')"),
+                 (b"AUTH secret " + b"z" * 70000 + b"\r\n", " are allowed"),
+                 (encode("EVAL", "return #string.rep('x', 2^30)", 1, "k", "secret"), " (key 'k')"),
+                 (encode("SRANDMEMBER", "k", -2_000_000), " (key 'k')")]
+        with Client(self.ports[0]) as client:
+            for request, end in cases:
+                with self.subTest(request[:40]):
+                    client.raw(request)
+                    error = str(client.read())
+                    self.assertTrue(error.startswith("TOOLARGE") and error.endswith(end), error)
+
     def test_everything_is_sent_before_the_first_answer_is_read(self):
         value, count = b"v" * 1000, 100000
         with Client(self.ports[0]) as client:

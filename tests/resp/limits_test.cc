@@ -124,7 +124,8 @@ TEST_CASE("RESP connection: a value over the limit, its neighbours are carried o
   const auto a = f.next(), c = f.next();
   CHECK(c.request.key == "c");
   for (const auto& one : {a, c}) f.answer_value(one, "1");
-  CHECK(f.output() == ":1\r\n-TOOLARGE a value of 2097152 bytes, at most 1000 are allowed\r\n:1\r\n");
+  CHECK(f.output() ==
+        ":1\r\n-TOOLARGE a value of 2097152 bytes, at most 1000 are allowed (key 'b')\r\n:1\r\n");
   CHECK(f.get().idle());
 }
 

@@ -14,6 +14,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
+#include "region/request/limit_errors.h"
 #include "region/request/request_conflict.h"
 
 namespace atolldb::region {
@@ -159,8 +160,10 @@ Response conflicts_of_key(const Placement& placement, Partition& partition, cons
       name_bytes += name_bytes_of(key, conflict);
       if (name_bytes > kKeyBytes)
         return rejected(Errc::too_large,
-                        "the key's conflicts are too large for one reply: list the conflicts of all keys, "
-                        "which come in pages");
+                        with_key_named("the key's conflicts are too large for one reply of " +
+                                           std::to_string(kKeyBytes >> 20) +
+                                           " MiB: list the conflicts of all keys, which come in pages",
+                                       key.bytes()));
       values.add(hash, key, std::move(conflict), found);
     }
   }

@@ -39,9 +39,11 @@ const char* remedy_without_connection(const resp::Command& command, const std::v
 
 Status check_relayed(const std::vector<BytesView>& words, const resp::ParserLimits& limits) {
   if (words.empty()) return {Errc::invalid, "ERR found no command, expected its name and its arguments"};
-  if (std::ranges::any_of(words, [&](BytesView word) { return word.size() > limits.bulk_bytes_max; }))
-    return {Errc::too_large,
-            "TOOLARGE an argument has more than " + std::to_string(limits.bulk_bytes_max) + " bytes"};
+  const auto large =
+      std::ranges::find_if(words, [&](BytesView word) { return word.size() > limits.bulk_bytes_max; });
+  if (large != words.end())
+    return {Errc::too_large, "TOOLARGE an argument has more than " + std::to_string(limits.bulk_bytes_max) +
+                                 " bytes" + resp::note_of_last_key({words.begin(), large})};
   const resp::Command* command = resp::find_command(words.front());
   const char* remedy = command != nullptr ? remedy_without_connection(*command, words) : nullptr;
   if (remedy == nullptr) return ok();

@@ -282,9 +282,10 @@ Routine hrandfield(Conversation& c, const Node&) {
   }
   const auto count = c.words.size() > 2 ? parse_number(c.words[2]) : std::optional<int64_t>(1);
   if (!count || *count < -kRepeatedMax || (with_values && *count > INT64_MAX / 2)) {
-    c.reply.error(!count       ? kNotANumber
-                  : *count > 0 ? "ERR value is out of range"
-                               : Failure(ErrorCode::too_large, kCountOutOfRange));
+    c.reply.error(!count ? kNotANumber
+                  : *count > 0
+                      ? "ERR value is out of range"
+                      : Failure(ErrorCode::too_large, region::with_key_named(kCountOutOfRange, c.words[1])));
     co_return;
   }
   const auto wanted = static_cast<size_t>(std::abs(*count));

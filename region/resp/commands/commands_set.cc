@@ -144,7 +144,8 @@ Routine srandmember(Conversation& c, const Node&) {
   }
   const auto count = parse_number(c.words[2]);
   if (!count || *count < -kRepeatedMax) {
-    c.reply.error(count ? Failure(ErrorCode::too_large, kCountOutOfRange) : kNotANumber);
+    c.reply.error(count ? Failure(ErrorCode::too_large, region::with_key_named(kCountOutOfRange, c.words[1]))
+                        : kNotANumber);
     co_return;
   }
   const int64_t wanted = std::abs(*count);

@@ -5,6 +5,7 @@
 
 #include "crdt/base/printable.h"
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/request/value_condition.h"
 #include "region/request/write_effects.h"
 #include "region/resp/commands/string_ranges.h"
@@ -247,7 +248,9 @@ Routine msetex(Conversation& c, const Node&) {
     if (!c.is_in_group)
       co_return c.reply.error(
           Failure(ErrorCode::too_large,
-                  "with NX or XX, all keys have to fit into one transaction; set fewer at once"));
+                  region::with_key_named(
+                      "with NX or XX, all keys have to fit into one transaction; set fewer at once",
+                      sets.front().key.bytes())));
     std::vector<Request> looks;
     looks.reserve(sets.size());
     for (const Request& request : sets) looks.push_back(request_of(Op::type, request.key.bytes()));

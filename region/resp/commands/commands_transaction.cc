@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "region/request/limit_errors.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/rights.h"
 
@@ -70,8 +71,10 @@ std::optional<Failure> add_watches(Conversation& c, const Node& node, std::vecto
     Key key(word, c.database);
     if (watched.tokens.contains(key)) continue;
     if (watched.tokens.size() == WatchedKeys::kCountMax)
-      return Failure(ErrorCode::too_large,
-                     "a connection may watch at most " + std::to_string(WatchedKeys::kCountMax) + " keys");
+      return Failure(
+          ErrorCode::too_large,
+          region::with_key_named(
+              "a connection may watch at most " + std::to_string(WatchedKeys::kCountMax) + " keys", word));
     if (!watched.hold.grow(kWatchBytes + key.size()))
       return Failure(ErrorCode::busy,
                      "watched keys and queued commands fill this node's memory for them; try again soon");

@@ -249,7 +249,9 @@ Routine zrandmember(Conversation& c, const Node& node) {
   if (!count) co_return c.reply.error(kNotANumber);
   if (c.words.size() > 4 || (with_scores && !equals(c.words[3], "withscores")))
     co_return c.reply.error(kSyntax);
-  if (*count < -kRepeatedMax) co_return c.reply.error(Failure(ErrorCode::too_large, kCountOutOfRange));
+  if (*count < -kRepeatedMax)
+    co_return c.reply.error(
+        Failure(ErrorCode::too_large, region::with_key_named(kCountOutOfRange, c.words[1])));
   if (with_scores && *count > INT64_MAX / 2) co_return c.reply.error("ERR value is out of range");
   const bool repeats = *count < -1;
   c.asks_again = repeats;

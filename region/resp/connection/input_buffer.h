@@ -1,13 +1,14 @@
 #pragma once
 // Buffers the bytes of a connection whose commands have not begun.
 
+#include "region/resp/dispatch/command.h"
 #include "region/resp/protocol/parser.h"
 
 namespace atolldb::resp {
 
 class InputBuffer {
  public:
-  explicit InputBuffer(const ParserLimits& limits) : parser(limits) {}
+  explicit InputBuffer(const ParserLimits& limits) : parser(limits, note_of_last_key) {}
 
   BytesView buffered() const { return {bytes_.data() + begun_, bytes_.size() - begun_}; }
   // The parser skips an oversized command without buffering it, but that command still counts as input.

@@ -174,7 +174,8 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
   if (!sends_portions && words.size() > kCoroutineArgumentsMax)
     return reply_error(Failure(ErrorCode::too_large,
                                "found " + std::to_string(words.size()) + " arguments, expected at most " +
-                                   std::to_string(kCoroutineArgumentsMax) + " in a command of several keys"));
+                                   std::to_string(kCoroutineArgumentsMax) + " in a command of several keys" +
+                                   note_of_last_key(words)));
   const Isolation isolation = execution_ ? Isolation::none : isolation_of(command, words, session_, node_);
   if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && isolation != Isolation::none)
     limits->charge(node_.statistics->now(), keys_of(command, words).size() - 1, 0);

@@ -6,6 +6,7 @@
 #include <unordered_map>
 
 #include "region/request/arguments.h"
+#include "region/request/limit_errors.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -125,6 +126,17 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
     for (size_t i = range.begin; i < range.end; i += range.step) keys.push_back(words[i]);
   }
   return keys;
+}
+
+std::string note_of_last_key(std::span<const BytesView> words) {
+  const Command* command = words.empty() ? nullptr : find_command(words.front());
+  if (command == nullptr) return {};
+  // A key of MSETEX counts only with its value, so an empty word stands for the rest of the command.
+  std::vector<BytesView> padded(words.begin(), words.end());
+  padded.emplace_back();
+  std::vector<BytesView> keys = keys_of(*command, padded);
+  std::erase(keys, BytesView());
+  return keys.empty() ? std::string() : region::with_key_named({}, keys.back());
 }
 
 std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words) {

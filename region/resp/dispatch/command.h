@@ -185,6 +185,8 @@ std::string wrong_arity(BytesView name);
 // command then runs for none of its keys. For a script, this returns the result of script_fault().
 std::optional<Failure> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                  uint8_t database, const Node* node = nullptr);
+// Returns the end of a size error, which names the last key among a command's first words, or else nothing.
+std::string note_of_last_key(std::span<const BytesView> words);
 // Returns the keys that a command names. Key positions beyond its last argument are ignored.
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words);
 // Returns the error for an EVAL or similar command that no node can run.

@@ -25,7 +25,8 @@ std::optional<Failure> Transaction::queue(const Command& command, const std::vec
   refuse();
   return too_large
              ? Failure(ErrorCode::too_large, "the commands between MULTI and EXEC have more than " +
-                                                 std::to_string(kBytesMax >> 20) + " MiB together")
+                                                 std::to_string(kBytesMax >> 20) + " MiB together" +
+                                                 note_of_last_key(words))
              : Failure(ErrorCode::busy,
                        "commands between MULTI and EXEC fill this node's memory for them; try again soon");
 }

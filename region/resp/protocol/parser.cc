@@ -8,6 +8,7 @@ namespace atolldb::resp {
 namespace {
 
 constexpr size_t kWordsReserved = 16;
+constexpr int64_t kWordsUpToKey = 2;  // Most commands begin with their name and a key.
 
 int hex_digit(char c) {
   if (c >= '0' && c <= '9') return c - '0';
@@ -86,7 +87,7 @@ bool take_word(BytesView line, size_t& at, Bytes& out) {
 void CommandParser::next() {
   at_ = searched_ = wanted_ = 0;
   array_ = false;
-  left_ = 0;
+  left_ = excess_ = 0;
   bulk_ = -1;
   over_ = {};
   passed_ = 0;
@@ -101,16 +102,31 @@ void CommandParser::next() {
 }
 
 // From here on nothing of the command is kept.
-void CommandParser::refuse(const Over& over) {
+[[gnu::noinline]] void CommandParser::refuse(BytesView bytes, const Over& over) {
   if (passes_over()) return;
   over_ = over;
-  std::vector<Span>().swap(spans_);
+  std::vector<BytesView> words;
+  for (const Span& span : std::exchange(spans_, {})) words.push_back(bytes.substr(span.at, span.size));
+  error_ = key_note_ != nullptr ? key_note_(words) : std::string();
+}
+
+void CommandParser::refuse_line(BytesView bytes) {
+  if (passes_over()) return;
+  const BytesView line = bytes.substr(0, limits_.line_bytes_max);
+  Bytes words;
+  for (size_t at = 0; std::ssize(spans_) < kWordsUpToKey;) {
+    while (at < line.size() && is_space(line[at])) ++at;
+    const size_t begin = words.size();
+    if (!take_word(line, at, words) || at == line.size()) break;
+    spans_.push_back({static_cast<uint32_t>(begin), static_cast<uint32_t>(words.size() - begin)});
+  }
+  refuse(words, {"a line", "bytes", 0, limits_.line_bytes_max});
 }
 
 [[gnu::noinline]] Parsed CommandParser::refused() {
   const uint64_t found = over_.found != 0 ? over_.found : passed_ + at_;
   error_ = std::string(over_.subject) + " of " + std::to_string(found) + " " + over_.unit + ", at most " +
-           std::to_string(over_.allowed) + " are allowed";
+           std::to_string(over_.allowed) + " are allowed" + error_;
   return Parsed::refused;
 }
 
@@ -166,10 +182,9 @@ Parsed CommandParser::take_count(BytesView bytes) {
   if (count == INT64_MIN || count > limits_.words_believed) return fail("invalid multibulk length");
   array_ = true;
   left_ = std::max<int64_t>(count, 0);
-  if (static_cast<uint64_t>(left_) > limits_.words_max)
-    refuse({"a command", "words", static_cast<uint64_t>(left_), limits_.words_max});
-  else
-    spans_.reserve(std::min<size_t>(static_cast<size_t>(left_), kWordsReserved));
+  if (static_cast<uint64_t>(left_) > limits_.words_max) excess_ = std::max<int64_t>(left_ - kWordsUpToKey, 1);
+  left_ -= excess_;
+  spans_.reserve(std::min<size_t>(static_cast<size_t>(left_), kWordsReserved));
   return Parsed::command;
 }
 
@@ -184,9 +199,9 @@ Parsed CommandParser::take_bulk_size(BytesView bytes) {
   if (size < 0 || size > limits_.bulk_bytes_believed) return fail("invalid bulk length");
   bulk_ = size;
   if (static_cast<uint64_t>(size) > limits_.bulk_bytes_max)
-    refuse({"a value", "bytes", static_cast<uint64_t>(size), limits_.bulk_bytes_max});
+    refuse(bytes, {"a value", "bytes", static_cast<uint64_t>(size), limits_.bulk_bytes_max});
   else if (at_ + static_cast<size_t>(size) > limits_.command_bytes_max)
-    refuse({"a command", "bytes", 0, limits_.command_bytes_max});
+    refuse(bytes, {"a command", "bytes", 0, limits_.command_bytes_max});
   return Parsed::command;
 }
 
@@ -213,8 +228,13 @@ Parsed CommandParser::take_bulk(BytesView bytes) {
 [[gnu::flatten]] Parsed CommandParser::parse_array(BytesView bytes) {
   if (!array_)
     if (const Parsed parsed = take_count(bytes); parsed != Parsed::command) return parsed;
-  for (; left_ > 0; --left_)
-    if (const Parsed parsed = take_bulk(bytes); parsed != Parsed::command) return parsed;
+  while (true) {
+    for (; left_ > 0; --left_)
+      if (const Parsed parsed = take_bulk(bytes); parsed != Parsed::command) return parsed;
+    if (excess_ == 0) break;
+    left_ = std::exchange(excess_, 0);
+    refuse(bytes, {"a command", "words", spans_.size() + static_cast<uint64_t>(left_), limits_.words_max});
+  }
   if (passes_over()) return refused();
   words_.reserve(spans_.size());
   for (const Span& span : spans_) words_.push_back(bytes.substr(span.at, span.size));
@@ -225,7 +245,7 @@ Parsed CommandParser::parse_line(BytesView bytes) {
   const size_t found = bytes.find('\n', searched_);
   const size_t end = std::min(found, bytes.size());
   if (passed_ + end > limits_.line_bytes_believed) return fail("too big inline request");
-  if (passed_ + end > limits_.line_bytes_max) refuse({"a line", "bytes", 0, limits_.line_bytes_max});
+  if (passed_ + end > limits_.line_bytes_max) refuse_line(bytes);
   if (found == BytesView::npos) {
     searched_ = end;
     wanted_ = end + 1;

@@ -9,6 +9,7 @@
 // Protocol: https://redis.io/docs/latest/develop/reference/protocol-spec/
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -31,7 +32,11 @@ enum class Parsed : unsigned char { command, refused, incomplete, error };
 
 class CommandParser {
  public:
-  explicit CommandParser(const ParserLimits& limits = {}) : limits_(limits) {}
+  // Returns the text that ends a refusal, from the words that precede the excess.
+  using KeyNote = std::string (*)(std::span<const BytesView> words);
+
+  explicit CommandParser(const ParserLimits& limits = {}, KeyNote key_note = nullptr)
+      : limits_(limits), key_note_(key_note) {}
 
   // `bytes` begin with the command's first one, in every call until the command is complete. After `command`:
   // words() and size(), until next(). After `refused`, which is the end of a command over a limit: error()
@@ -72,18 +77,21 @@ class CommandParser {
   Parsed take_bulk_size(BytesView bytes);
   Parsed parse_line(BytesView bytes);
   Parsed fail(std::string why);
-  void refuse(const Over& over);
+  void refuse(BytesView bytes, const Over& over);
+  void refuse_line(BytesView bytes);
   Parsed refused();
   // The number behind the letter at `at_`; nothing yet, or failed.
   Parsed take_number(BytesView bytes, const char* what, int64_t& number);
   bool split_words(BytesView line);
 
   ParserLimits limits_;
+  KeyNote key_note_;
   size_t at_ = 0;        // parsed so far
   size_t searched_ = 0;  // no line end before here
   size_t wanted_ = 0;
   bool array_ = false;  // its count has been read
   int64_t left_ = 0;    // words of the array
+  int64_t excess_ = 0;  // A command with too many words has so many more after `left_`.
   int64_t bulk_ = -1;   // length of the word that comes, where read
   std::vector<Span> spans_;
   std::vector<BytesView> words_;
