@@ -67,6 +67,18 @@ class RespStrangeTest(SharedClusterTest):
                     error = str(client.read())
                     self.assertTrue(error.startswith("TOOLARGE") and error.endswith(end), error)
 
+    def test_a_string_beyond_one_reply_is_no_hyperloglog(self):
+        with Client(self.ports[0]) as client:
+            insist(client, "SETRANGE", "{h}1", 17 << 20, "x")
+            for command in "PFADD {h}1 a", "PFCOUNT {h}1", "PFCOUNT {h}2 {h}1", "PFMERGE {h}1 {h}2", "PFMERGE other {h}1":
+                with self.subTest(command):
+                    self.assertRegex(str(client.call(*command.split())), "^WRONGTYPE Key is not a valid HyperLogLog")
+                    client.call("MULTI")
+                    client.call(*command.split())
+                    client.call("STRLEN", "{h}1")
+                    error, length = client.call("EXEC")
+                    self.assertEqual((str(error).split()[0], length), ("WRONGTYPE", (17 << 20) + 1))
+
     def test_everything_is_sent_before_the_first_answer_is_read(self):
         value, count = b"v" * 1000, 100000
         with Client(self.ports[0]) as client:

@@ -234,6 +234,9 @@ Result<StringBuffer> buffer_of(crdt::KeyState& key, const Request& request) {
   if (crdt::winning_head(key.string()) != nullptr && request.op != Op::pfadd)
     return StringBuffer{.is_in_extents = true};
   Result<Bytes> value = crdt::strings::take_value(key);
+  // A string that is too long to be read is no HyperLogLog.
+  if (!value && value.error().code == Errc::too_large && request.op == Op::pfadd)
+    return crdt::check_sketch({}).error();
   if (!value) return value.error();
   return StringBuffer{std::move(*value), key.has_value(), crdt::winning_head(key.string()) != nullptr,
                       key.deadline(), key.replica().lead()};

@@ -19,8 +19,11 @@ void pfadd(Call& call) {
 // Returns false after it has replied with an error.
 bool merge_sketches(Conversation& c, const std::vector<Response>& sources, crdt::Sketch& all) {
   for (const Response& source : sources) {
-    if (c.failed(source)) return false;
-    if (!source.found) continue;
+    // A string that is too long to be read comes without a value, and fails the check as no HyperLogLog.
+    if (source.outcome == region::Outcome::done || source.code != Errc::too_large || c.has_read_too_much()) {
+      if (c.failed(source)) return false;
+      if (!source.found) continue;
+    }
     if (const Status valid = crdt::check_sketch(source.value); !valid)
       return !c.failed(region::rejected(valid.error()));
     all.merge(source.value);

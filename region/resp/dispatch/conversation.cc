@@ -141,6 +141,7 @@ void Conversation::bound(const region::Request& request, region::Response& respo
   if (answer_bytes_ > limit_of(SizeLimit::read_bytes, read_bytes_max()) ||
       hold_.bytes() - command_bytes_ + held > held_bytes_max()) {
     response = region::rejected(Errc::too_large, why_too_large());
+    has_read_too_much_ = true;
     size_error_lacks_key_ = kept_ == 0 || request.key.bytes().empty();
     if (!size_error_lacks_key_) region::name_key_in(response.message, request.key.bytes());
   } else if (!try_hold(held)) {

@@ -187,6 +187,8 @@ class Conversation {
   void release(size_t bytes, size_t values);
   // Replies with the refusal, and returns true, if so many values of the key exceed the limit on memory.
   bool refuse_to_keep(size_t values, BytesView key);
+  // Returns whether the limits on this command's reads have turned a response into a refusal.
+  bool has_read_too_much() const { return has_read_too_much_; }
   size_t read_bytes_max() const { return stores_result ? kStoredBytesMax : kAnswerBytesMax; }
   // The reply will not depend on the responses so far, so the next round of requests counts as the first.
   void disregard_answers() { questions_ = 0; }
@@ -239,7 +241,7 @@ class Conversation {
   size_t command_bytes_;              // the part of hold_ that is reserved for the command itself
   size_t kept_bytes_ = 0, kept_ = 0;  // the size of the kept responses, without and with overhead
   size_t answer_bytes_ = 0;           // the size of the kept responses plus those of the current round
-  bool size_error_lacks_key_ = false;
+  bool has_read_too_much_ = false, size_error_lacks_key_ = false;
 };
 
 }  // namespace atolldb::resp

@@ -28,6 +28,8 @@ std::optional<Error> RefusalCheck::refusal_in(const Output& reply) const {
   using enum ErrorCode;
   const ErrorCode code = reply.outcome().code;
   if (code == none || (is_scripts_reply_ && !code_) || canary("refusal_is_ordinary")) return std::nullopt;
+  // PFCOUNT concludes from a refused read that a string is too long for a HyperLogLog.
+  if (code == wrong_type && code_ == Errc::too_large && !is_scripts_reply_) return std::nullopt;
   const Failure failure(reply);
   // Redis has NOPERM too, but checks the permissions before a transaction begins.
   for (const ErrorCode refusal : {too_large, busy, full, unavailable, behind, timeout, no_permission,
