@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Twenty clients store or copy large keys at once. They share one bound on the node's memory (G9)."""
 
+import random
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,7 +9,7 @@ from cluster import Cluster, ClusterTest, insist, main
 from large_copies_test import memory_of
 from resp_client import Client, Error
 
-CLIENTS, MEMBERS, MEMBER_BYTES = 20, 80_000, 300
+CLIENTS, MEMBERS, MEMBER_BYTES = 20, 12_000, 2000
 
 
 class ConcurrentCopies(ClusterTest):
@@ -19,7 +20,7 @@ class ConcurrentCopies(ClusterTest):
 
     def fill(self, command: str, keys: list[str]) -> None:
         for first in range(0, MEMBERS, 2000):
-            members = [(b"%08d" % i).ljust(MEMBER_BYTES, b"m") for i in range(first, first + 2000)]
+            members = [random.Random(i).randbytes(MEMBER_BYTES) for i in range(first, first + 2000)]
             for key in keys:
                 insist(self.client, command, key, *members)
 
@@ -44,9 +45,12 @@ class ConcurrentCopies(ClusterTest):
             self.assertLess((peak - before) >> 20, mib_max)
         return replies
 
-    def test_commands_in_one_group_wait(self) -> None:
+    def test_sorts_in_one_group_wait(self) -> None:
         self.fill("RPUSH", [f"{{{number}}}a" for number in range(CLIENTS)])
         self.assertEqual(self.run_all("SORT {#}a ALPHA LIMIT 0 5 STORE {#}b", 250), [5] * CLIENTS)
+
+    def test_copies_in_one_group_wait(self) -> None:
+        self.fill("RPUSH", [f"{{{number}}}a" for number in range(CLIENTS)])
         self.assertEqual(self.run_all("RENAME {#}a {#}b", 350), ["OK"] * CLIENTS)
         for number in range(CLIENTS):
             self.assertEqual([insist(self.client, "LLEN", f"{{{number}}}{key}") for key in "ab"], [0, MEMBERS])
