@@ -279,8 +279,9 @@ void DotSet::insert(const Dot& dot) { insert(dot.actor, dot.counter, dot.counter
 }
 
 void DotSet::erase(const Dot& dot) {
-  if (!contains(dot)) return;
-  const auto it = lower(entries_, dot.actor);
+  const Entry* entry = find(dot.actor);
+  if (entry == nullptr || !has(*entry, dot.counter)) return;
+  const auto it = entries_.begin() + (entry - &*entries_.begin());
   if (it->width != 0) {
     DotSet one;
     one.insert(dot);

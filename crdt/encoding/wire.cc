@@ -10,7 +10,12 @@ namespace {
 // msgpack-c accepts any object with a write() method as its output.
 struct Sink {
   Bytes& out;
-  void write(const char* data, size_t size) { out.append(data, size); }
+  void write(const char* data, size_t size) {
+    if (size > 2)
+      out.append(data, size);
+    else  // Most headers are too short to be worth a call of memcpy.
+      for (size_t i = 0; i < size; ++i) out.push_back(data[i]);
+  }
 };
 
 class Packer : Sink, public msgpack::packer<Sink> {

@@ -66,7 +66,7 @@ void Outbox::pop() {
   const Entry front = at(first_);
   if (newest(front.dot, front.at) == front.at) {
     dots_.erase(front.dot);
-    again_.erase(front.dot);
+    if (!again_.empty()) again_.erase(front.dot);
   }
   ++first_;
   if (blocks_.empty()) {

@@ -49,23 +49,23 @@ bool Memtable::before(const Slot& slot, uint64_t prefix, BytesView key) {
 // The number of slots that are before the key. The processor cannot predict a binary search among hashes, so
 // the steps select instead of branching, until a slot begins like the key.
 size_t Memtable::count_before(std::span<const Slot> slots, uint64_t prefix, BytesView key) {
-  size_t first = 0;
+  const Slot* first = slots.data();
   for (size_t count = slots.size(); count > 0;) {
     const size_t half = count / 2;
-    const Slot& middle = slots[first + half];
+    const Slot& middle = first[half];
     size_t is_before = middle.prefix < prefix ? 1 : 0;
     if (middle.prefix == prefix) [[unlikely]] {
       // The rows of a large collection share their prefix. Both candidates for the next step are fetched now.
       for (const size_t next : {half / 2, std::min(count - half + half / 2, count - 1)}) {
-        __builtin_prefetch(slots[first + next].item);
-        __builtin_prefetch(reinterpret_cast<const char*>(slots[first + next].item) + kCacheLine);
+        __builtin_prefetch(first[next].item);
+        __builtin_prefetch(reinterpret_cast<const char*>(first[next].item) + kCacheLine);
       }
       is_before = middle.item->key() < key ? 1 : 0;
     }
     first += is_before * (count - half);
     count = half;
   }
-  return first;
+  return static_cast<size_t>(first - slots.data());
 }
 
 // The first slot that is not before the key.

@@ -1,8 +1,9 @@
 #include "storage/tables/row_cache.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
 #include <cstring>
-#include <functional>
 #include <utility>
 
 namespace atolldb::storage {
@@ -12,6 +13,8 @@ namespace {
 struct PackedRowHead {
   uint16_t key_bytes, value_bytes;
 };
+
+size_t hash_of_bound(BytesView from) { return XXH3_64bits(from.data(), from.size()); }
 
 }  // namespace
 
@@ -35,7 +38,7 @@ void RowCache::Cursor::next() {
 
 std::optional<RowCache::Cursor> RowCache::find(BytesView from, BytesView to, uint64_t checkpoints) const {
   if (entries_.empty()) return std::nullopt;
-  const size_t hash = std::hash<BytesView>()(from);
+  const size_t hash = hash_of_bound(from);
   const Entry& entry = entries_[hash % kEntries];
   if (entry.hash != hash || entry.checkpoints != checkpoints) return std::nullopt;
   Cursor cursor(entry.packed);
@@ -47,7 +50,7 @@ std::optional<RowCache::Cursor> RowCache::find(BytesView from, BytesView to, uin
 void RowCache::insert(const Rows& rows, uint64_t checkpoints) {
   if (rows.size_ > rows.bytes_.size()) return;
   const BytesView packed(rows.bytes_.data(), rows.size_);
-  const size_t hash = std::hash<BytesView>()(Cursor(packed).key());
+  const size_t hash = hash_of_bound(Cursor(packed).key());
   entries_.resize(kEntries);
   Entry& entry = entries_[hash % kEntries];
   entry.hash = hash;

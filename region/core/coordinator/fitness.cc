@@ -254,6 +254,7 @@ bool Fitness::may_take_over(const Members& members) const {
 
 std::optional<NodeNumber> Fitness::better(const Members& members) const {
   const std::vector<NodeNumber>& replicas = members.all();
+  if (replicas.size() == 1 && replicas.front() == node_.self) return std::nullopt;
   const uint32_t own = all_well_ ? 0 : links_of_late(replicas);
   // A coordinator that works with a quorum leaves for steady links only: a replica that still hears a node
   // which comes and goes loses it a moment later.
