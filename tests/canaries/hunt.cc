@@ -12,6 +12,7 @@
 #include "tests/sim/backlog_runs.h"
 #include "tests/sim/clock_runs.h"
 #include "tests/sim/commit_runs.h"
+#include "tests/sim/count_runs.h"
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/expiry_runs.h"
 #include "tests/sim/extent_history.h"
@@ -320,6 +321,10 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("move: ")) {
     const auto wrong = sim::run_move(where, seed);
     return wrong ? Catch{"moves", *wrong} : Catch{};
+  }
+  if (where == "key counts") {
+    const auto wrong = sim::run_key_counts(seed);
+    return wrong ? Catch{"key counts", *wrong} : Catch{};
   }
   if (where.starts_with("schedule: ")) {
     const auto wrong = sim::run_schedule(where, seed);

@@ -110,6 +110,7 @@ sim_lib = static_library('sim',
   'trail_runs.cc',
   'site_load.cc',
   'site_runs.cc',
+  'count_runs.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [services_dep, node_dep, node_config_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep, zmq_dep])

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "tests/sim/commit_runs.h"
+#include "tests/sim/count_runs.h"
 #include "tests/sim/move_runs.h"
 #include "tests/sim/overload_runs.h"
 #include "tests/sim/pipeline_runs.h"
@@ -25,6 +26,12 @@ TEST_CASE("overload: clients ask for too much, the region delivers in order and 
   const std::string name = GENERATE(from_range(overload_runs()));
   INFO(name);
   CHECK(run_overload(name, 1).value_or("") == "");
+}
+
+TEST_CASE("key counts: two regions write and keys expire, each count equals a listing", "[sim]") {
+  const uint64_t seed = GENERATE(1, 2, 3);
+  INFO("seed " << seed);
+  CHECK(run_key_counts(seed).value_or("") == "");
 }
 
 TEST_CASE("moves between sets: a member is held, it is taken once and never lost (hazard 128, G7)", "[sim]") {

@@ -199,6 +199,24 @@ void script_lists_keys(uint64_t seed) {
   expect(script->value == ":0\r\n", "a script has seen a key appear: " + script->value);
 }
 
+// With steps of one row, the drafts behind the first share about 64 KiB.
+void drafts_lack_memory(uint64_t seed) {
+  OneGroup s(seed, 1, 1);
+  const auto fill = [&](const Bytes& key, int items, size_t item_bytes) {
+    Bytes text;
+    for (int i = 0; i < items; ++i) text += "RPUSH " + key + " " + Bytes(item_bytes, 'v') + "\r\n";
+    text += "DEL " + key + "\r\nINCR " + key + "\r\n";
+    return s.start(s.x, OneGroup::program(region::Op::transaction, {key}, text), {});
+  };
+  const auto first = fill("a", 600, 2'000), large = fill("b", 4, 40'000), small = fill("c", 4, 1);
+  s.finish({small});
+  s.world.run_for(Duration::millis(20));
+  expect(!OneGroup::is_done(first), "a small transaction has waited for a large one");
+  expect(!OneGroup::is_done(large), "two large transactions have kept their memory at the same time");
+  s.finish({first, large});
+  for (const char* key : {"a", "b", "c"}) expect(s.get(s.y, key) == "1", "a transaction is lost");
+}
+
 void further_key_expires(uint64_t seed) {
   OneGroup s(seed);
   s.call(s.x, OneGroup::program(region::Op::transaction, {"b"}, "SET b v PX 40\r\n"));
@@ -299,6 +317,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: pending reader", write_meets_pending_reader},
       {"schedule: arrival", update_meets_many_scripts},
       {"schedule: arrivals", updates_meet_many_scripts},
+      {"schedule: large drafts", drafts_lack_memory},
       {"schedule: listing", script_lists_keys},
       {"schedule: expiry", further_key_expires},
       {"schedule: woken client", read_follows_push},

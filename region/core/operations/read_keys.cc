@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/extent_string.h"
@@ -113,7 +114,7 @@ class KeyPage {
     uint64_t until_ms = crdt::kNever;
     examine(*parts, row, until_ms);
     if (std::exchange(partition_.data().read_time().has_checked_anchor, false)) until_ms = 0;
-    if (expiring_ && until_ms != crdt::kNever) expiring_(hash_, until_ms);
+    if (expiring_ && until_ms != crdt::kNever && !canary("count_outlives_ttl")) expiring_(hash_, until_ms);
     return true;
   }
 
@@ -213,7 +214,8 @@ class CountingPage {
   uint64_t position() const { return rest_ != 0 ? rest_ : first_hash() + (leaf_ == 0 ? kCursorStep - 1 : 0); }
   bool is_current(uint32_t leaf) const {
     const Leaf& cached = cache_.leaves[leaf];
-    return cached.digest == data_.digests().leaf(leaf).low && data_.time() < cached.until_ms;
+    return (cached.digest == data_.digests().leaf(leaf).low || canary("count_outlives_write")) &&
+           data_.time() < cached.until_ms;
   }
   Leaf& leaf_of(uint64_t hash) { return cache_.leaves[data_.placement().leaf_of(hash)]; }
 

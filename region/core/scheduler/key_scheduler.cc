@@ -176,7 +176,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return fail_first(key, {Errc::busy, kNoRoomToKeepReplies});
   if (is_transaction(first->request.op) && !may_leave_queue &&
       (ran->progress == Batch::Progress::paused || stays_open(first->request)) &&
-      !open->try_keep_memory(first->request))
+      !canary("drafts_share_no_limit") && !open->try_keep_memory(first->request))
     return give_up_memory(key, *first);
   if (ran->progress == Batch::Progress::paused) {
     if (!waits_.try_pause(*first)) return start_again(key, *first);

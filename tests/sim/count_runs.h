@@ -1,0 +1,15 @@
+#pragma once
+// Random runs for the cached key counts of DBSIZE (crdt/replica/counted_keys.h). Tests and the hunts for
+// canaries share the runs.
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+namespace atolldb::sim {
+
+// Two regions write keys of all types with TTLs, between cuts and restarts. Each count must equal the length
+// of a listing. Returns what went wrong, or nothing.
+std::optional<std::string> run_key_counts(uint64_t seed);
+
+}  // namespace atolldb::sim
