@@ -49,12 +49,12 @@ bool replaces_key(const Request& request, const crdt::Delta& delta) {
   return std::ranges::none_of(delta.parts, &crdt::Part::adds_timer);
 }
 
-// Returns how many bytes of its string a valid `set_if` has read in order to compare or return them.
-size_t string_bytes_read(crdt::Replica& data, const Request& write, const crdt::Mutation& mutation) {
-  const auto condition = ValueCondition::parse(write.args.at(0), write.args.at(1));
-  if (!condition || write.want_old) return mutation.value.size();
-  const auto length = static_cast<size_t>(read_value(data, {.op = Op::getrange, .key = write.key}).number);
-  return condition->is_on_digest ? length : std::min(length, condition->operand.size());
+// Returns how many bytes of the stored string the write compares or hashes at most.
+size_t compared_bytes(crdt::Replica& data, const Request& write) {
+  if (write.op != Op::set_if || !has_right_arguments(write)) return 0;
+  const auto condition = ValueCondition::parse(write.args[0], write.args[1]);
+  if (!condition || !condition->is_on_digest) return write.args[1].size();
+  return static_cast<size_t>(read_value(data, {.op = Op::getrange, .key = write.key}).number);
 }
 
 bool only_sets_items(const Request& write) {
@@ -148,27 +148,18 @@ Response KeyDraft::perform(const Request& request, GrantList* grants, size_t rem
   if (choose_buffer(request)) return perform_on_buffer(request);
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
-  size_t row_bytes_before = row_bytes_;
-  // The rows of a sparse string are much smaller than its value.
-  const auto is_sparse = [&](size_t bytes) {
-    return bytes > row_bytes_ - row_bytes_before + kBytesOfResultRow;
-  };
   if (reads_key(request.op)) {
     crdt::Replica& shown = data();
-    row_bytes_before = row_bytes_;
+    const size_t row_bytes_before = row_bytes_;
     Response response = read_value(shown, request);
-    if (&shown == &stored_ || is_sparse(response.value.size()) ||
-        has_trait(request.op, op_table::kOnStringBytes))
+    // The rows of a sparse string are much smaller than its value.
+    const bool is_sparse = response.value.size() > row_bytes_ - row_bytes_before + kBytesOfResultRow;
+    if (&shown == &stored_ || is_sparse || has_trait(request.op, op_table::kOnStringBytes))
       count_results(response.value.size(), response.values);
     return response;
   }
   auto mutation = prepare(request, removal_limit);
   if (!mutation) return rejected(mutation.error());
-  if (meter_ != nullptr) {
-    const size_t bytes =
-        request.op == Op::set_if ? string_bytes_read(data(), request, *mutation) : mutation->value.size();
-    if (is_sparse(bytes)) count_results(bytes, {});
-  }
   if (grants != nullptr) grants->note_write(request, *mutation, stamp());
   apply(request, *mutation);
   return response_of(request, *mutation);
@@ -255,11 +246,16 @@ Result<crdt::Mutation> KeyDraft::prepare(const Request& write, size_t removal_li
   crdt::Replica& shown = data();
   shown.set_origin(setting_.origin);
   const bool is_faulty = canary("batch_on_stored_rows") && setting_.direct != nullptr && removes(write);
+  const size_t compared = meter_ != nullptr ? compared_bytes(shown, write) : 0;
+  const size_t row_bytes_before = row_bytes_;
   shown.set_removal_limit(removal_limit);
   Result<crdt::Mutation> mutation =
       mutate_value(is_faulty ? *setting_.direct : shown, write,
                    &shown == &stored_ ? setting_.first_dot : rows().next_dot(), setting_.stamp);
   shown.set_removal_limit();
+  // A script also pays for the zeros of a sparse string, which no row holds.
+  const size_t bytes = mutation ? std::max(compared, mutation->value.size()) : 0;
+  if (bytes > row_bytes_ - row_bytes_before + kBytesOfResultRow) count_results(bytes, {});
   return mutation;
 }
 
