@@ -169,7 +169,7 @@ class Pieces(BackupTest):
 
     def test_an_export_from_a_backup_has_the_time_of_the_latest_change(self):
         client, = self.start()
-        client.call("APPEND", "log", TEXT)
+        client.call("APPEND", "log", TEXT[:9000])  # A patched string of several lines may be cut at other places.
         for offset, options in enumerate((["--full"], [])):
             client.call("SETRANGE", "log", offset, "changed")
             self.assert_backup_exports_alike(*options)
