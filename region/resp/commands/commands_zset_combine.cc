@@ -146,8 +146,8 @@ Routine zrangestore(Conversation& c, const Node&) {
     for (size_t i = 0; i + 1 < page.values.size(); i += 2)
       range.emplace_back(std::move(page.values[i]), std::move(page.values[i + 1]));
     query->request.value = std::move(page.value);
-    c.writes_portions =
-        range.size() > region::kElementsMax;  // An early restart saves reading the rest twice.
+    // An early restart saves reading the rest twice.
+    if (range.size() > region::kElementsMax) c.writes_portions = true;
   } while (!query->request.value.empty());
   for (ResultStore out(c, Op::zreplace, c.words[1], c.words[1] == c.words[2], range.size()); out.goes_on();) {
     for (; out.wants_member(); range.pop_front())
