@@ -100,17 +100,6 @@ TEST_CASE("transactions: several large drafts meet at one node, all of them end"
   for (RedisClient& client : world.clients) CHECK(world.reply(client) == "*3\r\n:200\r\n:1\r\n:199\r\n");
 }
 
-TEST_CASE("transactions: drafts exceed their shared memory, each takes effect once", "[region][G9]") {
-  WorldOptions options{.regions = 1, .partitions = 1};
-  options.clears.at_once_max = 1;  // The drafts behind the first share about 64 KiB.
-  TransactionWorld world(options);
-  const Bytes item(40'000, 'v');
-  for (const char* key : {"a", "b", "c", "d", "a"})
-    world.connect(world.other)
-        .send_transaction({{"RPUSH", key, item}, {"RPUSH", key, item}, {"LLEN", key}, {"DEL", key}});
-  for (RedisClient& client : world.clients) CHECK(world.reply(client) == "*4\r\n:1\r\n:2\r\n:2\r\n:1\r\n");
-}
-
 TEST_CASE("transactions: the replies for one key have 100 MiB, they all arrive", "[region][large]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);

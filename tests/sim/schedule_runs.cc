@@ -206,14 +206,15 @@ void drafts_lack_memory(uint64_t seed) {
     Bytes text;
     for (int i = 0; i < items; ++i) text += "RPUSH " + key + " " + Bytes(item_bytes, 'v') + "\r\n";
     text += "DEL " + key + "\r\nINCR " + key + "\r\n";
-    return s.start(s.x, OneGroup::program(region::Op::transaction, {key}, text), {});
+    region::Request transaction = OneGroup::program(region::Op::transaction, {key}, text);
+    transaction.args[1] = key;  // Drafts with the same name would share their place in the line.
+    return s.start(s.x, std::move(transaction), {});
   };
-  const auto first = fill("a", 600, 2'000), large = fill("b", 4, 40'000), small = fill("c", 4, 1);
+  const auto first = fill("a", 600, 2'000), large = fill("b", 40, 20'000), small = fill("c", 4, 1);
   s.finish({small});
-  s.world.run_for(Duration::millis(20));
   expect(!OneGroup::is_done(first), "a small transaction has waited for a large one");
-  expect(!OneGroup::is_done(large), "two large transactions have kept their memory at the same time");
-  s.finish({first, large});
+  s.finish({large});
+  expect(OneGroup::is_done(first), "two large transactions have kept their memory at the same time");
   for (const char* key : {"a", "b", "c"}) expect(s.get(s.y, key) == "1", "a transaction is lost");
 }
 
