@@ -29,6 +29,8 @@ QUESTIONS = {
     "error: NOPERM": "reference/redis",
     "--sentinel-primary": "operations/migrating",
     "kuberne": "operations/kubernetes",
+    "value size limit": "reference/limits",
+    "OOM": "operations/sizing",
 }
 RESULTS = "return [...document.querySelectorAll('.md-search-result__item > a:first-child')].map(a => a.pathname)"
 
@@ -68,9 +70,32 @@ class Site(unittest.TestCase):
             with self.subTest(question):
                 self.assertIn(page, self.first_pages(question))
 
+    def test_search_starts_although_the_reader_types_while_the_index_loads(self):
+        self.browser.resize(1280)
+        self.browser.open((self.site / "index.html").as_uri())
+        # The questions alternate, because the theme ignores a keystroke that changes nothing.
+        self.browser.run("const field = document.forms.search.query;"
+                         "field.addEventListener('focus', () => { window.typing = setInterval(() => {"
+                         "  field.value = field.value === 'firewall' ? 'firewalls' : 'firewall';"
+                         "  field.dispatchEvent(new Event('keyup')); }) }, { once: true })")
+        self.browser.driver.find_element("name", "query").click()
+        self.browser.wait_for("matching documents", ".md-search-result__meta")
+        self.browser.run("clearInterval(window.typing)")
+
     def test_search_of_the_internals_finds_a_rule(self):
         self.open_search("docs/internals/architecture.html")
         self.assertIn("internals/replication/quorums", self.first_pages("receipts"))
+
+    def test_search_field_names_its_part_of_the_manual(self):
+        self.open_search("docs/internals/architecture.html")
+        self.first_pages("receipts")
+        self.browser.run("document.forms.search.query.blur()")
+        self.assertEqual(self.browser.run("return document.forms.search.query.placeholder"), "Search the internals")
+
+    def test_logo_leads_to_the_first_page(self):
+        self.browser.open((self.site / "docs/reference/limits.html").as_uri())
+        self.assertEqual(self.browser.run("return document.querySelector('.md-logo').href"),
+                         (self.site / "index.html").as_uri())
 
     def test_every_page_fits_400_pixels_and_shows_its_pictures(self):
         self.browser.resize(400)

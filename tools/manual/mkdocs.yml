@@ -14,4 +14,5 @@ theme:
   font: false # The theme would load its fonts from another host.
   palette: {primary: teal, accent: teal}
   features: [navigation.tabs, navigation.sections]
+extra: {homepage: index.html} # The logo would lead to the folder.
 extra_css: [site.css]

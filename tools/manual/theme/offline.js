@@ -4,13 +4,19 @@
   const { part, index } = document.currentScript.dataset;
   const field = document.forms.search.query;
   field.placeholder = `Search the ${part}`;
+  // Version 8 of the theme resets the placeholder from its configuration.
+  const config = document.getElementById("__config");
+  const settings = JSON.parse(config.textContent);
+  settings.translations["search.placeholder"] = field.placeholder;
+  config.textContent = JSON.stringify(settings);
   const loaded = new Promise((resolve) => {
     const script = Object.assign(document.createElement("script"), { src: index });
     script.onload = () => resolve(window.searchIndex);
     field.addEventListener("focus", () => document.head.append(script), { once: true });
   });
-  // Version 8 of the theme takes its index from here. Version 9 loads an empty index, which postMessage() fills.
-  window.__search = { index: loaded };
+  // The theme gets an empty index, which postMessage() fills. Version 9 loads the empty index by itself. Version 8 keeps
+  // only its latest unsent message, so a keystroke would replace an index that arrived while the reader is typing.
+  window.__search = { index: Promise.resolve(window.__index) };
 
   window.Worker = class extends Worker {
     constructor() {
@@ -19,9 +25,8 @@
 
     // A message holds a question or the index. The theme would read the punctuation of "error: BUSY" as an operator.
     async postMessage({ type, data }) {
-      const { docs } = await loaded;
-      const isQuestion = typeof data === "string";
-      super.postMessage({ type, data: isQuestion ? data.replace(/[^\w.']+/g, " ").trim() : { ...data, docs } });
+      if (typeof data === "string") super.postMessage({ type, data: data.replace(/[^\w.']+/g, " ").trim() });
+      else super.postMessage({ type, data: { ...data, docs: (await loaded).docs } });
     }
   };
 }
