@@ -174,7 +174,7 @@ class Pieces(BackupTest):
             client.call("SETRANGE", "log", offset, "changed")
             self.assert_backup_exports_alike(*options)
 
-    def test_an_export_from_a_backup_has_the_siblings_of_a_string(self):
+    def test_an_export_from_a_backup_and_a_restore_have_the_siblings_of_a_string(self):
         eu, us = self.start("eu,us")
         self.cluster.cut("eu", "us")
         pipeline(us, [["SET", "a", "loser", "PXAT", YEAR_2200_MS], ["APPEND", "b", "y" * 5000], ["SET", "c", 5],
@@ -185,6 +185,19 @@ class Pieces(BackupTest):
         self.cluster.atoll("digest", "--wait", "100")
         self.assertEqual(self.tool("export").count(b'"siblings"'), 3)
         self.assert_backup_exports_alike("--full")
+
+        def restore():
+            return json.loads(self.tool("restore", self.path("backup"), "--yes", "--json"))
+
+        def shown_lines():
+            lines = map(json.loads, self.tool("export").splitlines())
+            return [{**line, "more": None} for line in lines if "state" not in line]
+
+        saved = shown_lines()
+        self.assertEqual(restore()["plan"]["equal"], 5)
+        eu.call("FLUSHALL")
+        self.assertEqual(restore()["read_back"]["equal"], 5)
+        self.assertEqual(shown_lines(), saved)
 
     def test_an_exported_string_has_its_siblings_and_its_latest_timestamp(self):
         eu, us = self.start("eu,us")

@@ -16,6 +16,7 @@
 #include "tools/atoll/transfer/cluster/load_steps.h"
 #include "tools/atoll/transfer/cluster/plan.h"
 #include "tools/atoll/transfer/files/page_file.h"
+#include "tools/atoll/transfer/files/whole_strings.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -68,7 +69,8 @@ class Restore {
     if (header().from_feed)
       arguments_.warn(
           "this backup is from the change feed, so it cannot tell whether changed keys had hidden values or "
-          "conflict records; no restore writes those values back");
+          "conflict records, which no restore writes back; changed strings in pieces also lack their "
+          "siblings");
     for (const std::string& sentence : cluster_.cut_off_regions())
       arguments_.warn(sentence + "; a delete among those writes would still remove keys after the restore");
     const bool changes_more =
@@ -144,10 +146,15 @@ class Restore {
   const Header& header() const { return chain_.newest().envelope().header; }
   bool is_same_cluster() const { return header().cluster_id == cluster_.topology().digest; }
 
+  // The plan compares lines, so the lines of the backup and of the cluster must both take this form.
+  LineVisitor as_written(LineVisitor visit) const {
+    return join_strings_with_siblings(std::move(visit), value_bytes_max(cluster_));
+  }
+
   Source source() const {
     return [this](const LineVisitor& visit) {
-      return chain_.walk(
-          [&](Line&& line) { return selection_.has(line.piece.key) ? visit(std::move(line)) : ok(); });
+      return chain_.walk(as_written(
+          [&](Line&& line) { return selection_.has(line.piece.key) ? visit(std::move(line)) : ok(); }));
     };
   }
 
@@ -180,7 +187,7 @@ class Restore {
   Status read_backup() {
     Meter meter("verifying");
     KeyCounter all;
-    Status walked = chain_.walk([&](Line&& line) {
+    Status walked = chain_.walk(as_written([&](Line&& line) {
       all.add(line);
       if (!selection_.has(line.piece.key)) return ok();
       if (survey_.add(line)) meter.count_key();
@@ -188,7 +195,7 @@ class Restore {
       if (plan_) plan_->add_of_backup(line);
       meter.advance_to(line.piece.hash);
       return ok();
-    });
+    }));
     if (!walked) return walked;
     meter.finish();
     if (survey_.keys() == 0 && all.keys() > 0) arguments_.warn("the backup has none of " + selection_.text());
@@ -241,8 +248,8 @@ class Restore {
     if (!plan_) return ok();
     Plan& plan = *plan_;
     Meter meter("comparing", arguments_.rate);
-    const auto token =
-        dump(cluster_, selection_, meter, [&plan](Line&& line) { return plan.add_of_cluster(line); });
+    const auto token = dump(cluster_, selection_, meter,
+                            as_written([&plan](Line&& line) { return plan.add_of_cluster(line); }));
     return token ? ok() : token.error();
   }
 

@@ -7,6 +7,7 @@
 
 #include "crdt/base/edited_line.h"
 #include "crdt/encoding/digest.h"
+#include "crdt/encoding/sizes.h"
 #include "crdt/types/streams/stream_items.h"
 #include "region/request/refusals.h"
 #include "tools/atoll/base/prompt.h"
@@ -173,6 +174,10 @@ std::vector<crdt::PieceItem> Survey::context_items_for(const crdt::Piece& piece)
       if (groups.size() < crdt::kPieceItemsMax && std::ranges::count(groups, group) == 0)
         groups.push_back(group);
   return groups;
+}
+
+size_t value_bytes_max(const Cluster& cluster) {
+  return std::min(crdt::kValueBytesMax, crdt::kRowValuesBytesMax / cluster.topology().regions.size());
 }
 
 Status check_right_to_delete(const Cluster& cluster, const Bytes& prefix, const std::string& option) {

@@ -49,6 +49,8 @@ class Survey {
   std::map<Key, std::vector<crdt::PieceItem>> context_items_;
 };
 
+// The concurrent values of a key have a total size limit, of which each region gets an equal share.
+size_t value_bytes_max(const Cluster& cluster);
 // Fails unless the user may write every key with the prefix. `option` is the option that deletes such keys.
 Status check_right_to_delete(const Cluster& cluster, const Bytes& prefix, const std::string& option);
 // Fails with the name of a key that the user may not write, or whose type the cluster cannot store yet.

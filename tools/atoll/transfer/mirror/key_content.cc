@@ -8,6 +8,7 @@
 #include "crdt/base/score.h"
 #include "region/rdb/payload_reader.h"
 #include "region/rdb/payload_writer.h"
+#include "tools/atoll/transfer/cluster/load_steps.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -129,10 +130,7 @@ Result<Fingerprint> fingerprint_of_payload(KeyView key, uint64_t until_ms, Bytes
   return print;
 }
 
-rdb::Limits limits_of(const Cluster& cluster) {
-  return {wall_now_ms(),
-          std::min(crdt::kValueBytesMax, crdt::kRowValuesBytesMax / cluster.topology().regions.size())};
-}
+rdb::Limits limits_of(const Cluster& cluster) { return {wall_now_ms(), backup::value_bytes_max(cluster)}; }
 
 void KeyList::add(KeyView key) {
   if (count++ < kKeysListedMax) lines += "\n  " + backup::key_text(key);

@@ -5,12 +5,11 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "crdt/deltas/extent_items.h"
-#include "crdt/encoding/sizes.h"
 #include "tools/atoll/transfer/backup/choose_source.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/cluster/dump.h"
 #include "tools/atoll/transfer/files/json_writer.h"
+#include "tools/atoll/transfer/files/whole_strings.h"
 #include "tools/atoll/transfer/mirror/exports.h"
 
 namespace atolldb::tools::migration {
@@ -72,66 +71,6 @@ Status export_lines(const Arguments& arguments, Meter& meter, bool whole_strings
   if (exported && !has_keys) arguments.warn("found no key to export");
   return exported;
 }
-
-// Joins a backup's lines of a string in pieces into the line that a node sends for the whole string, if the
-// string fits into one value. The backup has the string's siblings as hidden lines behind its pieces.
-class WholeStringJoiner {
- public:
-  explicit WholeStringJoiner(LineVisitor visit) : visit_(std::move(visit)) {}
-
-  Status add(Line&& line) {
-    const bool has_extents = line.is_shown() && line.piece.kind == crdt::Piece::Kind::extents;
-    if (has_extents && !is_joining() && !line.piece.items.empty()) begin(line.piece);
-    if (!is_joining()) return visit_(std::move(line));
-    if (has_extents) {
-      add_extents(line.piece);
-    } else if (!add_sibling(line.piece)) {
-      const Status released = release();
-      return released ? visit_(std::move(line)) : released;
-    }
-    whole_.more = line.more;
-    return line.more ? ok() : release();
-  }
-
- private:
-  bool is_joining() const { return !whole_.piece.items.empty(); }
-  Status release() { return visit_(std::exchange(whole_, Line())); }
-
-  void begin(const crdt::Piece& piece) {
-    const crdt::PieceItem& first = piece.items.front();
-    if (!crdt::is_length_item(first) || crdt::length_in(first) > crdt::kValueBytesMax) return;
-    whole_.piece.key = piece.key;
-    whole_.piece.until_ms = piece.until_ms;
-    whole_.piece.items.emplace_back().values.push_back(
-        {Bytes(crdt::length_in(first), '\0'), first.values.front().stamp});
-  }
-
-  void add_extents(const crdt::Piece& piece) {
-    Bytes& value = whole_.piece.items.front().values.front().value;
-    for (const crdt::PieceItem& item : piece.items) {
-      if (crdt::is_length_item(item)) continue;
-      const uint64_t offset = crdt::offset_of_slot(crdt::slot_of_item(item));
-      if (offset < value.size()) crdt::plane_in(item).bytes().copy(&value[offset], value.size() - offset);
-    }
-  }
-
-  // Returns false if the piece stays hidden. So does a sum of increments, which has no timestamp.
-  bool add_sibling(crdt::Piece& piece) {
-    if (piece.state != crdt::Piece::State::hidden || piece.kind != crdt::Piece::Kind::string ||
-        piece.items.size() != 1 || piece.items.front().values.size() != 1)
-      return false;
-    crdt::PieceItem& string = whole_.piece.items.front();
-    crdt::PieceValue& sibling = piece.items.front().values.front();
-    if (sibling.stamp == 0 || string.values.size() > crdt::kSiblingsMax ||
-        backup::value_bytes(string) + sibling.value.size() > crdt::kSiblingsBytesMax)
-      return false;
-    string.values.push_back({std::move(sibling.value), sibling.stamp, piece.until_ms});
-    return true;
-  }
-
-  const LineVisitor visit_;
-  Line whole_;
-};
 
 // Writes one RDB file. The file gets its end mark only after all keys have been read.
 class RdbExport {
@@ -245,11 +184,8 @@ Status run_json_export(const Arguments& arguments, const ExportOptions& options)
     return text.size() < kFlushAfterBytes ? ok() : out->write(std::exchange(text, {}));
   };
   Meter meter("exporting", arguments.rate, isatty(STDOUT_FILENO) == 1 ? Meter::Shown::no : Meter::Shown::yes);
-  WholeStringJoiner joiner(print);
-  Status status = export_lines(arguments, meter, !options.prints_pieces, [&](Line&& line) {
-    if (options.prints_pieces) return print(std::move(line));
-    return joiner.add(std::move(line));
-  });
+  Status status = export_lines(arguments, meter, !options.prints_pieces,
+                               options.prints_pieces ? print : backup::join_strings(print));
   if (status) status = out->write(text);
   if (status) status = out->sync();
   if (status || out->size() == 0) return status;

@@ -1,0 +1,96 @@
+#include "tools/atoll/transfer/files/whole_strings.h"
+
+#include <utility>
+#include <vector>
+
+#include "crdt/deltas/extent_items.h"
+#include "crdt/encoding/sizes.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+class WholeStringJoiner {
+ public:
+  WholeStringJoiner(LineVisitor visit, size_t bytes_max, bool needs_siblings)
+      : visit_(std::move(visit)), bytes_max_(bytes_max), needs_siblings_(needs_siblings) {}
+
+  Status operator()(Line&& line) {
+    const bool more = line.more;
+    if (line.is_shown() && line.piece.kind == crdt::Piece::Kind::extents &&
+        (!held_.empty() || try_begin(line.piece))) {
+      held_.push_back(std::move(line));
+    } else if (held_.empty()) {
+      return visit_(std::move(line));
+    } else if (!try_add_sibling(line.piece)) {
+      const Status released = release(true);
+      return released ? visit_(std::move(line)) : released;
+    }
+    return more ? ok() : release(false);
+  }
+
+ private:
+  // Only the first line of a string has its length.
+  bool try_begin(const crdt::Piece& piece) {
+    if (piece.items.empty() || !crdt::is_length_item(piece.items.front())) return false;
+    bytes_ = crdt::length_in(piece.items.front());
+    return bytes_ <= bytes_max_;
+  }
+
+  // Returns false if the piece stays hidden. So does a sum of increments, which has no timestamp.
+  bool try_add_sibling(crdt::Piece& piece) {
+    if (piece.state != crdt::Piece::State::hidden || piece.kind != crdt::Piece::Kind::string ||
+        piece.items.size() != 1 || piece.items.front().values.size() != 1)
+      return false;
+    crdt::PieceValue& sibling = piece.items.front().values.front();
+    if (sibling.stamp == 0 || siblings_.size() == crdt::kSiblingsMax ||
+        bytes_ + sibling.value.size() > bytes_max_)
+      return false;
+    bytes_ += sibling.value.size();
+    siblings_.push_back({std::move(sibling.value), sibling.stamp, piece.until_ms});
+    return true;
+  }
+
+  Status release(bool more) {
+    std::vector<Line> lines = std::exchange(held_, {});
+    if (!needs_siblings_ || !siblings_.empty()) return visit_({join(lines), more});
+    for (Line& line : lines)
+      if (Status visited = visit_(std::move(line)); !visited) return visited;
+    return ok();
+  }
+
+  crdt::Piece join(const std::vector<Line>& lines) {
+    const crdt::Piece& first = lines.front().piece;
+    Bytes value(crdt::length_in(first.items.front()), '\0');
+    for (const Line& line : lines)
+      for (const crdt::PieceItem& item : line.piece.items) {
+        if (crdt::is_length_item(item)) continue;
+        const uint64_t offset = crdt::offset_of_slot(crdt::slot_of_item(item));
+        if (offset < value.size()) crdt::plane_in(item).bytes().copy(&value[offset], value.size() - offset);
+      }
+    crdt::Piece whole{.key = first.key, .hash = first.hash, .until_ms = first.until_ms};
+    std::vector<crdt::PieceValue>& values = whole.items.emplace_back().values;
+    values = std::exchange(siblings_, {});
+    values.insert(values.begin(), {std::move(value), first.items.front().values.front().stamp});
+    return whole;
+  }
+
+  LineVisitor visit_;
+  size_t bytes_max_;
+  bool needs_siblings_;
+  // These fields describe the string that is being read.
+  std::vector<Line> held_;
+  std::vector<crdt::PieceValue> siblings_;
+  uint64_t bytes_ = 0;
+};
+
+}  // namespace
+
+LineVisitor join_strings(LineVisitor visit) {
+  return WholeStringJoiner(std::move(visit), crdt::kSiblingsBytesMax, false);
+}
+
+LineVisitor join_strings_with_siblings(LineVisitor visit, size_t bytes_max) {
+  return WholeStringJoiner(std::move(visit), bytes_max, true);
+}
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,21 @@
+#pragma once
+// Joins the lines of a string in pieces into the one line that a node sends for a plain string. A dump has
+// the siblings of a string in pieces as hidden lines behind the pieces, and the joined line has them as
+// siblings.
+
+#include <cstddef>
+
+#include "tools/atoll/transfer/files/line.h"
+
+namespace atolldb::tools::backup {
+
+// Both functions return a visitor that passes all other lines on to `visit` unchanged. The visitor holds
+// lines back only within a key.
+
+// Joins each string that fits into one value.
+LineVisitor join_strings(LineVisitor visit);
+// Joins only the strings that have siblings, which a put-back can write only beside a plain string. A string
+// and its siblings may have `bytes_max` together, and further siblings stay hidden.
+LineVisitor join_strings_with_siblings(LineVisitor visit, size_t bytes_max);
+
+}  // namespace atolldb::tools::backup
