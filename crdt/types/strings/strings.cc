@@ -28,8 +28,8 @@ std::optional<BytesView> read_unexpired(const Replica& replica, BytesView row, u
 Status check_readable(const ExtentString& string) {
   if (string.length() <= kValueBytesMax) return string.check_arrived();
   return {Errc::too_large, "the string has " + std::to_string(string.length()) +
-                               " bytes, and one reply has at most " + std::to_string(kValueBytesMax) +
-                               ": read it in parts with GETRANGE"};
+                               " bytes, and a command reads at most " + std::to_string(kValueBytesMax) +
+                               " bytes of a string at once: GETRANGE reads it in parts"};
 }
 
 // The fast path of a read, for a key that is absent, one unexpired string without timers, or an integer

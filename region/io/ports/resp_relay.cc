@@ -41,9 +41,12 @@ Status check_relayed(const std::vector<BytesView>& words, const resp::ParserLimi
   if (words.empty()) return {Errc::invalid, "ERR found no command, expected its name and its arguments"};
   const auto large =
       std::ranges::find_if(words, [&](BytesView word) { return word.size() > limits.bulk_bytes_max; });
-  if (large != words.end())
+  if (large != words.end()) {
+    std::vector<BytesView> first_words(words.begin(), large);
+    first_words.emplace_back();  // The empty word stands for the oversized argument.
     return {Errc::too_large, "TOOLARGE an argument has more than " + std::to_string(limits.bulk_bytes_max) +
-                                 " bytes" + resp::note_of_last_key({words.begin(), large})};
+                                 " bytes" + resp::note_of_last_key(first_words)};
+  }
   const resp::Command* command = resp::find_command(words.front());
   const char* remedy = command != nullptr ? remedy_without_connection(*command, words) : nullptr;
   if (remedy == nullptr) return ok();

@@ -131,12 +131,9 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
 std::string note_of_last_key(std::span<const BytesView> words) {
   const Command* command = words.empty() ? nullptr : find_command(words.front());
   if (command == nullptr) return {};
-  // A key of MSETEX counts only with its value, so an empty word stands for the rest of the command.
-  std::vector<BytesView> padded(words.begin(), words.end());
-  padded.emplace_back();
-  std::vector<BytesView> keys = keys_of(*command, padded);
-  std::erase(keys, BytesView());
-  return keys.empty() ? std::string() : region::with_key_named({}, keys.back());
+  // An empty word stands for an oversized argument. If that argument is a key, no other key is to blame.
+  const std::vector<BytesView> keys = keys_of(*command, words);
+  return keys.empty() || keys.back().empty() ? std::string() : region::with_key_named({}, keys.back());
 }
 
 std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words) {

@@ -198,10 +198,12 @@ Parsed CommandParser::take_bulk_size(BytesView bytes) {
   if (const Parsed parsed = take_number(bytes, "bulk count", size); parsed != Parsed::command) return parsed;
   if (size < 0 || size > limits_.bulk_bytes_believed) return fail("invalid bulk length");
   bulk_ = size;
-  if (static_cast<uint64_t>(size) > limits_.bulk_bytes_max)
+  if (static_cast<uint64_t>(size) > limits_.bulk_bytes_max) {
+    if (!passes_over()) spans_.push_back({0, 0});  // The key note sees an empty word in the value's place.
     refuse(bytes, {"a value", "bytes", static_cast<uint64_t>(size), limits_.bulk_bytes_max});
-  else if (at_ + static_cast<size_t>(size) > limits_.command_bytes_max)
+  } else if (at_ + static_cast<size_t>(size) > limits_.command_bytes_max) {
     refuse(bytes, {"a command", "bytes", 0, limits_.command_bytes_max});
+  }
   return Parsed::command;
 }
 
