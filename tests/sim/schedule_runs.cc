@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "region/core/state/patience.h"
 #include "region/request/request_list.h"
 #include "region/request/request_transaction.h"
 #include "tests/sim/replica_stage.h"
@@ -35,10 +36,10 @@ class OneGroup : public ReplicaStage {
   Answer script(const std::vector<Bytes>& declared, BytesView text, Duration time = Duration::millis(20)) {
     return start(x, program(Op::script, declared, text), time);
   }
-  void finish(const std::vector<Answer>& answers) {
+  void finish(const std::vector<Answer>& answers, Duration limit = Duration::seconds(4)) {
     world.network().loses = {};
     const auto are_done = [&] { return std::ranges::all_of(answers, is_done); };
-    expect(world.run_until(are_done, Duration::seconds(4), Duration::millis(5)), "a request does not end");
+    expect(world.run_until(are_done, limit, Duration::millis(5)), "a request does not end");
   }
   // Increments the key "unsafe" at the coordinator alone.
   void write_uncommitted() {
@@ -199,21 +200,26 @@ void script_lists_keys(uint64_t seed) {
   expect(script->value == ":0\r\n", "a script has seen a key appear: " + script->value);
 }
 
-// With steps of one row, the drafts behind the first share about 64 KiB.
-void drafts_lack_memory(uint64_t seed) {
+// With steps of one row, the drafts behind the first share about 64 KiB. The first draft also runs scripts,
+// so that the next draft waits for `wait_min`.
+void drafts_lack_memory(uint64_t seed, Duration wait_min) {
   OneGroup s(seed, 1, 1);
-  const auto fill = [&](const Bytes& key, int items, size_t item_bytes) {
+  const auto fill = [&](const Bytes& key, int items, size_t item_bytes, int64_t scripts = 0) {
     Bytes text;
     for (int i = 0; i < items; ++i) text += "RPUSH " + key + " " + Bytes(item_bytes, 'v') + "\r\n";
+    for (int64_t i = 0; i < scripts; ++i) text += "EVAL \"" + OneGroup::pauses() + "\" 1 " + key + "\r\n";
     text += "DEL " + key + "\r\nINCR " + key + "\r\n";
     region::Request transaction = OneGroup::program(region::Op::transaction, {key}, text);
     transaction.args[1] = key;  // Drafts with the same name would share their place in the line.
+    region::mark_as_patient(transaction);
     return s.start(s.x, std::move(transaction), {});
   };
-  const auto first = fill("a", 600, 2'000), large = fill("b", 40, 20'000), small = fill("c", 4, 1);
+  const auto first = fill("a", 600, 2'000, wait_min.as_millis() / 80);
+  const auto large = fill("b", 40, 20'000), small = fill("c", 4, 1);
   s.finish({small});
-  expect(!OneGroup::is_done(first), "a small transaction has waited for a large one");
-  s.finish({large});
+  s.world.run_for(wait_min);
+  expect(!OneGroup::is_done(first), "the first transaction has ended too early");
+  s.finish({large}, Duration::seconds(4) + wait_min);
   expect(OneGroup::is_done(first), "two large transactions have kept their memory at the same time");
   for (const char* key : {"a", "b", "c"}) expect(s.get(s.y, key) == "1", "a transaction is lost");
 }
@@ -318,7 +324,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: pending reader", write_meets_pending_reader},
       {"schedule: arrival", update_meets_many_scripts},
       {"schedule: arrivals", updates_meet_many_scripts},
-      {"schedule: large drafts", drafts_lack_memory},
+      {"schedule: large drafts", [](uint64_t seed) { drafts_lack_memory(seed, {}); }},
+      {"schedule: long line", [](uint64_t seed) { drafts_lack_memory(seed, Duration::seconds(63)); }},
       {"schedule: listing", script_lists_keys},
       {"schedule: expiry", further_key_expires},
       {"schedule: woken client", read_follows_push},
