@@ -357,6 +357,7 @@ bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
 // The claim keeps the request's place at its keys, and lets the holders of locks pass.
 void KeyScheduler::give_up_memory(const Key& key, KeyWaits::Waiter& first) {
   if (runs_under_locks(first.request)) return fail_first(key, {Errc::busy, kOpenDraftsTooLarge});
+  first.has_lacked_memory = true;
   first.awaited_memory = std::move(first.batch->memory);
   waits_.claim_of(first);
   waits_.undo(first);

@@ -40,7 +40,7 @@ void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter
   if (is_removing) waiter.request.deadline_ms = 0;
   if ((!is_patient(waiter.request) && !is_removing) || wanted <= waiter.deadline) return;
   const KeyBatch* open = waiter.batch.get();
-  const bool is_large = waiter.awaited_memory ||
+  const bool is_large = waiter.has_lacked_memory ||
                         (open != nullptr && (open->memory || open->is_growing() || open->batch.is_long()));
   const int64_t patience_ms = is_large ? kLargeDraftPatienceMs : kPatienceMaxMs;
   const int64_t added_ms = std::min((wanted - waiter.deadline).as_millis() + kPatienceStepMs,

@@ -68,7 +68,8 @@ class KeyWaits {
     std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
     // The request's timeout does not allow for a script that pauses, nor for a large draft.
     bool is_long_running = false;
-    bool had_room = false;  // The request has been given its turn after it had waited for room.
+    bool had_room = false;           // The request has been given its turn after it had waited for room.
+    bool has_lacked_memory = false;  // This stays set if the request loses its place in the DraftLine.
     std::shared_ptr<RemovalState> removal = nullptr;
     std::shared_ptr<DraftLine::Place> awaited_memory = nullptr;
 
@@ -246,7 +247,7 @@ class KeyWaits {
 // Returns the response to a large removal that has stopped after some of its updates.
 Response partly_removed(const Error& why);
 
-// Extends the timeout of a Redis request that waits for a busy key, up to kPatienceMaxMs (patience.h).
+// Extends the timeout of a Redis request that waits for a busy key (patience.h). A large one may take longer.
 void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter);
 
 }  // namespace atolldb::region
