@@ -146,15 +146,15 @@ class Restore {
   const Header& header() const { return chain_.newest().envelope().header; }
   bool is_same_cluster() const { return header().cluster_id == cluster_.topology().digest; }
 
-  // The plan compares lines, so the lines of the backup and of the cluster must both take this form.
   LineVisitor as_written(LineVisitor visit) const {
-    return join_strings_with_siblings(std::move(visit), value_bytes_max(cluster_));
+    return join_strings_with_siblings(std::move(visit), value_bytes_max(cluster_), began_ms_);
   }
 
   Source source() const {
     return [this](const LineVisitor& visit) {
-      return chain_.walk(as_written(
-          [&](Line&& line) { return selection_.has(line.piece.key) ? visit(std::move(line)) : ok(); }));
+      const LineVisitor join = as_written(visit);
+      return chain_.walk(
+          [&](Line&& line) { return selection_.has(line.piece.key) ? join(std::move(line)) : ok(); });
     };
   }
 
@@ -187,15 +187,17 @@ class Restore {
   Status read_backup() {
     Meter meter("verifying");
     KeyCounter all;
-    Status walked = chain_.walk(as_written([&](Line&& line) {
-      all.add(line);
-      if (!selection_.has(line.piece.key)) return ok();
+    const LineVisitor add_selected = as_written([&](Line&& line) {
       if (survey_.add(line)) meter.count_key();
       if (is_same_cluster() && line.is_shown()) increments_.add(line.piece);
       if (plan_) plan_->add_of_backup(line);
       meter.advance_to(line.piece.hash);
       return ok();
-    }));
+    });
+    Status walked = chain_.walk([&](Line&& line) {
+      all.add(line);
+      return selection_.has(line.piece.key) ? add_selected(std::move(line)) : ok();
+    });
     if (!walked) return walked;
     meter.finish();
     if (survey_.keys() == 0 && all.keys() > 0) arguments_.warn("the backup has none of " + selection_.text());
@@ -248,8 +250,13 @@ class Restore {
     if (!plan_) return ok();
     Plan& plan = *plan_;
     Meter meter("comparing", arguments_.rate);
-    const auto token = dump(cluster_, selection_, meter,
-                            as_written([&plan](Line&& line) { return plan.add_of_cluster(line); }));
+    // A string in pieces is compared in the form of its saved string, which may lack the siblings.
+    const LineVisitor add = [&plan](Line&& line) { return plan.add_of_cluster(line); };
+    const LineVisitor join = as_written(add);
+    const auto token = dump(cluster_, selection_, meter, [&](Line&& line) {
+      const bool may_be_joined = !line.is_shown() || line.piece.kind == crdt::Piece::Kind::extents;
+      return (may_be_joined && !plan.has_saved_extents(line.piece.key) ? join : add)(std::move(line));
+    });
     return token ? ok() : token.error();
   }
 
@@ -401,6 +408,7 @@ class Restore {
   const Chain& chain_ = chosen_.chain;
   const Cluster& cluster_;
   const Selection selection_;
+  const uint64_t began_ms_ = wall_now_ms();
   Survey survey_{cluster_};
   SavedIncrements increments_{cluster_, selection_.prefix};
   std::optional<Plan> plan_;  // Absent if the cluster has none of the selected keys.

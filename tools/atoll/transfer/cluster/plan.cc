@@ -34,7 +34,7 @@ std::optional<Plan::Content> Plan::sum_up(const Line& line) {
     if (!current_) list_index_ = 0;
     if (!current_)
       current_ = Content{chained_hash(0, piece.until_ms << 8 | static_cast<uint8_t>(piece.kind), {}), false,
-                         piece.until_ms != 0, State::expired};
+                         piece.until_ms != 0, State::expired, piece.kind == crdt::Piece::Kind::extents};
     if (!has_expired(piece, now_ms_)) current_->state = State::missing;
     for (const crdt::PieceItem& item : piece.items) {
       if (is_past(item.until_ms, now_ms_)) continue;
@@ -81,6 +81,12 @@ bool Plan::must_send(KeyView key, bool replaces) {
   finish_backup();
   const Content* const saved = backup_.find(key);
   return saved == nullptr || saved->state != State::equal || (saved->has_counter && !replaces);
+}
+
+bool Plan::has_saved_extents(KeyView key) {
+  finish_backup();
+  const Content* const saved = backup_.find(key);
+  return saved != nullptr && saved->has_extents;
 }
 
 Plan::Found Plan::found(KeyView key) {

@@ -34,6 +34,8 @@ class Plan {
   // Whether a restore has to send the key. An equal counter may still lack its base: a counter of 3 that was
   // deleted and then incremented three times must become 6, unless the restore replaces it.
   bool must_send(KeyView key, bool replaces);
+  // Returns whether the backup has the key as a string in pieces.
+  bool has_saved_extents(KeyView key);
   // What the cluster had under a key of the backup.
   enum class Found : uint8_t { nothing, key, expiring_key };
   Found found(KeyView key);
@@ -46,6 +48,7 @@ class Plan {
     bool has_counter = false;
     bool expires = false;  // Once the cluster's key has been added, this speaks of that key.
     State state = State::missing;
+    bool has_extents = false;
   };
 
   // Returns the content of a key at its last line, unless the key has only hidden and lost values.

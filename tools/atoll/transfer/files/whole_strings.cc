@@ -1,5 +1,6 @@
 #include "tools/atoll/transfer/files/whole_strings.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -11,8 +12,8 @@ namespace {
 
 class WholeStringJoiner {
  public:
-  WholeStringJoiner(LineVisitor visit, size_t bytes_max, bool needs_siblings)
-      : visit_(std::move(visit)), bytes_max_(bytes_max), needs_siblings_(needs_siblings) {}
+  WholeStringJoiner(LineVisitor visit, size_t bytes_max, uint64_t now_ms, bool needs_siblings)
+      : visit_(std::move(visit)), bytes_max_(bytes_max), now_ms_(now_ms), needs_siblings_(needs_siblings) {}
 
   Status operator()(Line&& line) {
     const bool more = line.more;
@@ -36,11 +37,21 @@ class WholeStringJoiner {
     return bytes_ <= bytes_max_;
   }
 
+  // A plain string stores its zeros, so such a string would grow more than eightfold.
+  bool is_large_and_sparse() const {
+    constexpr uint64_t kSmallBytesMax = 1U << 20, kGrowthMax = 8;
+    uint64_t extents = 0;
+    for (const Line& line : held_) extents += line.piece.items.size();
+    return bytes_ > std::max(kSmallBytesMax, kGrowthMax * extents * crdt::kExtentBytes);
+  }
+
   // Returns false if the piece stays hidden. So does a sum of increments, which has no timestamp.
   bool try_add_sibling(crdt::Piece& piece) {
     if (piece.state != crdt::Piece::State::hidden || piece.kind != crdt::Piece::Kind::string ||
         piece.items.size() != 1 || piece.items.front().values.size() != 1)
       return false;
+    if (is_past(piece.until_ms, now_ms_)) return true;
+    if (needs_siblings_ && siblings_.empty() && is_large_and_sparse()) return false;
     crdt::PieceValue& sibling = piece.items.front().values.front();
     if (sibling.stamp == 0 || siblings_.size() == crdt::kSiblingsMax ||
         bytes_ + sibling.value.size() > bytes_max_)
@@ -53,6 +64,7 @@ class WholeStringJoiner {
   Status release(bool more) {
     std::vector<Line> lines = std::exchange(held_, {});
     if (!needs_siblings_ || !siblings_.empty()) return visit_({join(lines), more});
+    lines.back().more = more;
     for (Line& line : lines)
       if (Status visited = visit_(std::move(line)); !visited) return visited;
     return ok();
@@ -76,6 +88,7 @@ class WholeStringJoiner {
 
   LineVisitor visit_;
   size_t bytes_max_;
+  uint64_t now_ms_;
   bool needs_siblings_;
   // These fields describe the string that is being read.
   std::vector<Line> held_;
@@ -86,11 +99,11 @@ class WholeStringJoiner {
 }  // namespace
 
 LineVisitor join_strings(LineVisitor visit) {
-  return WholeStringJoiner(std::move(visit), crdt::kSiblingsBytesMax, false);
+  return WholeStringJoiner(std::move(visit), crdt::kSiblingsBytesMax, 0, false);
 }
 
-LineVisitor join_strings_with_siblings(LineVisitor visit, size_t bytes_max) {
-  return WholeStringJoiner(std::move(visit), bytes_max, true);
+LineVisitor join_strings_with_siblings(LineVisitor visit, size_t bytes_max, uint64_t now_ms) {
+  return WholeStringJoiner(std::move(visit), bytes_max, now_ms, true);
 }
 
 }  // namespace atolldb::tools::backup
