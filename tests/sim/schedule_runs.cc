@@ -214,7 +214,7 @@ void drafts_lack_memory(uint64_t seed, Duration wait_min) {
     region::mark_as_patient(transaction);
     return s.start(s.x, std::move(transaction), {});
   };
-  const auto first = fill("a", 600, 2'000, wait_min.as_millis() / 80);
+  const auto first = fill("a", 600, 2'000, wait_min.as_millis() / 180);  // A script takes 200 ms here.
   const auto large = fill("b", 40, 20'000), small = fill("c", 4, 1);
   s.finish({small});
   s.world.run_for(wait_min);
