@@ -324,8 +324,9 @@ TEST_CASE("RESP connection: a command of more keys than one may have, refused be
   words.front() = "DEL";
   f.send(words);
   CHECK(f.asked.empty());
-  CHECK(f.output() ==
-        "-TOOLARGE found 200000 arguments, expected at most 131072 in a command of several keys\r\n");
+  CHECK(
+      f.output() ==
+      "-TOOLARGE found 200000 arguments, expected at most 131072 in a command of several keys (key 'k')\r\n");
   words.front() = "SADD";  // is one request
   f.send(words);
   CHECK(f.asked.size() == 1);
