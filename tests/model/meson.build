@@ -76,5 +76,7 @@ test('model difference', python, args: [files('difference_model.py')], suite: sp
 
 expiry_replicas = executable('expiry_replicas', 'expiry_replicas.cc', dependencies: crdt_dep,
   cpp_args: ['-DATOLL_SLOW_CHECKS'], override_options: batch_options)
-test('model expiry lockstep', python, args: [files('expiry_lockstep.py'), expiry_replicas, '1500'], suite: ['model'],
+test('model expiry lockstep', python, args: [files('expiry_lockstep.py'), expiry_replicas, '500'], suite: ['model'],
   timeout: 300)
+test('model expiry lockstep, more runs', python, args: [files('expiry_lockstep.py'), expiry_replicas, '1500'],
+  suite: ['long'], timeout: 600)
