@@ -207,21 +207,22 @@ class Pieces(BackupTest):
             self.cluster.cut("eu", "us")
             us.call("SET", key, "loser", *options)
             for _ in range(20):
-                eu.call("SETRANGE", key, offset, "x" * 6000)
+                eu.call(*(("SET", key, "winner") if offset is None else ("SETRANGE", key, offset, "x" * 6000)))
             eu.call("PEXPIREAT", key, YEAR_2200_MS)  # Otherwise the sibling's TTL would cover the winner too.
             self.cluster.heal()
             self.cluster.atoll("digest", "--wait", "100")
 
         conflict("sparse", 2 << 20)
         conflict("expired", 0, "PX", 5000)
+        conflict("expired plain", None, "PX", 5000)
         self.tool("backup", "--to", folder)
         conflict("unsaved", 0)
         self.assertIn(b"change feed", self.tool("backup", "--to", folder))
         wait_until("the sibling expires", lambda: b'"siblings"' not in self.tool("export", "--prefix", "expired"))
         report = json.loads(self.tool("restore", folder, "--replace", "--yes", "--json"))
-        self.assertEqual((report["equal"], report["hidden"]), (3, 1))
+        self.assertEqual((report["equal"], report["hidden"]), (4, 1))
         eu.call("FLUSHALL")
-        self.assertEqual(json.loads(self.tool("restore", folder, "--yes", "--json"))["read_back"]["equal"], 3)
+        self.assertEqual(json.loads(self.tool("restore", folder, "--yes", "--json"))["read_back"]["equal"], 4)
         self.assertEqual(self.tool("export", "--pieces").count(b'"length"'), 3)
 
     def test_an_exported_string_has_its_siblings_and_its_latest_timestamp(self):

@@ -38,8 +38,10 @@ struct ItemHashes {
   uint64_t name = 0, content = 0, until_ms = 0;
   bool is_found = false;
 
-  ItemHashes(const crdt::PieceItem& item, crdt::Piece::Kind kind)
-      : name(identity_of(item, kind)), content(hash_of_item(item, name, 0)), until_ms(item.until_ms) {}
+  ItemHashes(const crdt::PieceItem& item, crdt::Piece::Kind kind, uint64_t expired_by_ms)
+      : name(identity_of(item, kind)),
+        content(hash_of_item(item, name, expired_by_ms)),
+        until_ms(item.until_ms) {}
 };
 
 // Holds one key of the backup, and what has been read back so far. A key without items must be absent.
@@ -48,6 +50,7 @@ struct ReadBack::Check {
   Duty duty = Duty::content;
   crdt::Piece::Kind kind{};
   uint64_t until_ms = 0;
+  uint64_t siblings_expired_by_ms = 0;  // Both sides of the comparison omit the siblings that expire by then.
   uint64_t first_expiry_ms = UINT64_MAX, last_expiry_ms = 0;  // of its values
   std::vector<ItemHashes> items;
   std::unordered_map<uint64_t, SavedNumber> numbers;  // by the hashes of the items' names
@@ -78,7 +81,7 @@ struct ReadBack::Check {
     has_other_type = has_other_type || held.kind != kind;
     has_other_content = has_other_content || has_other_type || held.until_ms != until_ms;
     for (const crdt::PieceItem& item : held.items) {
-      const ItemHashes hashes(item, held.kind);
+      const ItemHashes hashes(item, held.kind, siblings_expired_by_ms);
       const std::span saved(std::ranges::lower_bound(items, hashes.name, {}, &ItemHashes::name),
                             std::ranges::upper_bound(items, hashes.name, {}, &ItemHashes::name));
       for (ItemHashes& one : saved) one.is_found = true;
@@ -156,6 +159,8 @@ Status ReadBack::note_time_of_node(uint64_t stamp_ms) {
   return ok();
 }
 
+uint64_t ReadBack::expiry_horizon_ms() const { return wall_now_ms() + nodes_ahead_ms_ + kExpiryMarginMs; }
+
 void ReadBack::read_page(size_t partition, const region::DumpQuery& query,
                          std::function<Status(region::DumpPage&&)> then) {
   region::Request request = region::dump_request(routing_keys_[partition], query);
@@ -173,13 +178,13 @@ void ReadBack::read_page(size_t partition, const region::DumpQuery& query,
 
 void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
   if (!next_) {
-    next_ = std::make_shared<Check>(Check{piece.key, duty, piece.kind, piece.until_ms});
+    next_ = std::make_shared<Check>(Check{piece.key, duty, piece.kind, piece.until_ms, expiry_horizon_ms()});
     next_->note_expiry(piece.until_ms);
     next_->bytes = piece.key.size();
   }
   if (!next_->list_version) next_->list_version = list_version_in(piece);
   for (const crdt::PieceItem& item : piece.items) {
-    next_->items.emplace_back(item, piece.kind);
+    next_->items.emplace_back(item, piece.kind, next_->siblings_expired_by_ms);
     if (sums_time_ms_ && duty != Duty::content && piece.kind < crdt::Piece::Kind::list)
       next_->note_number(item, *sums_time_ms_);
     if (duty == Duty::items && piece.kind == crdt::Piece::Kind::string &&
@@ -242,7 +247,7 @@ Status ReadBack::judge(const Check& check) {
   --keys_;
   items_ -= check.items.size();
   bytes_ -= check.bytes;
-  const uint64_t expired_by_ms = wall_now_ms() + nodes_ahead_ms_ + kExpiryMarginMs;
+  const uint64_t expired_by_ms = expiry_horizon_ms();
   if (check.fails_duty(expired_by_ms)) {
     note_failed(check.key);
     return failed_.add_key(check.key);

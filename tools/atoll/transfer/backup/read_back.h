@@ -67,6 +67,8 @@ class ReadBack {
 
   size_t index_of(KeyView key) const { return raw(cluster_.topology().placement.place(key).partition); }
   Status note_time_of_node(uint64_t stamp_ms);
+  // Data that expires by this time may be gone already.
+  uint64_t expiry_horizon_ms() const;
   Status count_updates(std::optional<uint64_t> Partition::*into);
   void read_page(size_t partition, const region::DumpQuery& query,
                  std::function<Status(region::DumpPage&&)> then);
