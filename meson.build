@@ -17,8 +17,8 @@ endif
 
 # Unity builds include their sources by absolute paths. Without the checkout's path in __FILE__, the programs do not
 # reveal that path, and ccache finds the objects of other checkouts.
-source_from_build = run_command('realpath', '--relative-to', meson.project_build_root(), meson.project_source_root(), check: true)
-add_project_arguments('-fmacro-prefix-map=@0@/@1@/='.format(meson.project_build_root(), source_from_build.stdout().strip()),
+source_from_build = run_command('realpath', '--relative-to', meson.global_build_root(), meson.project_source_root(), check: true)
+add_project_arguments('-fmacro-prefix-map=@0@/@1@/='.format(meson.global_build_root(), source_from_build.stdout().strip()),
   language: 'cpp')
 
 # The libraries are compiled as position-independent code, in which GCC would otherwise inline no function that another

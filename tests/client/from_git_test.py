@@ -53,8 +53,9 @@ class FromGit(unittest.TestCase):
             file.write(text)
 
     def run_here(self, *command, **environment):
+        # With this base directory, ccache reuses the objects of an earlier run in another temporary folder.
         done = subprocess.run(command, cwd=self.dir, capture_output=True, text=True, timeout=1000,
-                              env={**os.environ, **environment})
+                              env={**os.environ, "CCACHE_BASEDIR": self.dir, "CCACHE_NOHASHDIR": "1", **environment})
         self.assertEqual(done.returncode, 0, done.stdout[-4000:] + done.stderr[-4000:])
         return done.stdout
 
