@@ -6,7 +6,7 @@
 
 namespace atolldb::region {
 
-// The timeout of a patient request grows to this length at most.
+// The timeout of a patient request grows to this length at most, unless it is a large transaction.
 inline constexpr uint32_t kPatienceMaxMs = 60'000;
 // The coordinator extends the timeout by this much more than it has to. It notifies a node that has forwarded
 // the request of each extension, with a ForwardReply that has no response. Version 0.4 ignores such a reply.
