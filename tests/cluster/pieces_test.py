@@ -8,6 +8,7 @@ import os
 import random
 import re
 import subprocess
+import time
 
 from backups import YEAR_2200_MS, BackupTest, pipeline
 from changes_test import http
@@ -220,10 +221,48 @@ class Pieces(BackupTest):
         self.assertIn(b"change feed", self.tool("backup", "--to", folder))
         wait_until("the sibling expires", lambda: b'"siblings"' not in self.tool("export", "--prefix", "expired"))
         report = json.loads(self.tool("restore", folder, "--replace", "--yes", "--json"))
-        self.assertEqual((report["equal"], report["hidden"]), (4, 1))
+        self.assertEqual((report["equal"], report["written"], report["hidden"]), (3, 1, 1))
+        self.assertNotIn(b'"siblings"', self.tool("export", "--prefix", "unsaved"))
         eu.call("FLUSHALL")
         self.assertEqual(json.loads(self.tool("restore", folder, "--yes", "--json"))["read_back"]["equal"], 4)
         self.assertEqual(self.tool("export", "--pieces").count(b'"length"'), 3)
+
+    def test_a_restore_compares_and_writes_what_outlives_the_ttls_of_a_conflict(self):
+        eu, us = self.start("eu,us")
+
+        def restore(name, *options):
+            return json.loads(self.tool("restore", self.path(name), "--yes", "--json", *options))
+
+        soon = int(time.time() * 1000) + 10_000
+        self.cluster.cut("eu", "us")
+        pipeline(us, [["SET", key, "loser"] for key in ("plain", "dense", "sparse", "late", "late sparse")] +
+                 [["SET", "joined", "loser", "PXAT", soon], ["HSET", "hash", "f", "loser"]])
+        offsets = {"dense": 0, "joined": 0, "late": 0, "sparse": 2 << 20, "late sparse": 2 << 20}
+        for _ in range(20):
+            pipeline(eu, [["SETRANGE", key, offset, "x" * 6000] for key, offset in offsets.items()] +
+                     [["SET", "plain", "winner"], ["HSET", "hash", "f", "winner"]])
+        pipeline(eu, [["PEXPIREAT", key, soon] for key in ("plain", "dense", "sparse")] +
+                 [["PEXPIREAT", "joined", YEAR_2200_MS], ["HPEXPIREAT", "hash", soon, "FIELDS", 1, "f"]])
+        self.tool("backup", "--to", self.path("before"), "--prefix", "late")
+        self.cluster.heal()
+        self.cluster.atoll("digest", "--wait", "100")
+        self.tool("backup", "--to", self.path("after"))
+        if time.time() * 1000 >= soon:
+            self.skipTest("the machine is so busy that the TTLs have elapsed before the backup")
+        eu.call("DEL", "joined")
+        restore("after", "--prefix", "joined")  # The string comes back as a plain string, with its sibling.
+
+        self.assertEqual(restore("before", "--replace")["written"], 2)
+        self.assertEqual(self.tool("export", "--pieces", "--prefix", "late").count(b'"hidden"'), 0)
+
+        wait_until("the TTLs elapse", lambda: time.time() * 1000 > soon and eu.call("GET", "plain") == b"loser")
+        for key in "plain", "dense", "sparse", "joined":
+            self.assertEqual(restore("after", "--prefix", key, "--replace")["plan"]["equal"], 1, key)
+            eu.call("DEL", key)
+            self.assertEqual(restore("after", "--prefix", key)["read_back"]["equal"], 1, key)
+            self.assertEqual(eu.call("GET", key), b"x" * 6000 if key == "joined" else b"loser")
+        warnings = self.atoll(self.cluster, "restore", self.path("after"), "--dry-run")[1]
+        self.assertIn('skipping 1 expired hash field with conflicting values, first in the key "hash"', warnings)
 
     def test_an_exported_string_has_its_siblings_and_its_latest_timestamp(self):
         eu, us = self.start("eu,us")

@@ -176,10 +176,13 @@ void ReadBack::read_page(size_t partition, const region::DumpQuery& query,
   calls_.start(std::move(request), cluster_.region().id, std::move(take));
 }
 
-void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
+void ReadBack::expect(const crdt::Piece& saved, Duty duty) {
+  const std::optional<crdt::Piece> rest = without_expired_winner(saved, wall_now_ms());
+  const crdt::Piece& piece = rest ? *rest : saved;
   if (!next_) {
     next_ = std::make_shared<Check>(Check{piece.key, duty, piece.kind, piece.until_ms, expiry_horizon_ms()});
     next_->note_expiry(piece.until_ms);
+    next_->note_expiry(saved.until_ms);
     next_->bytes = piece.key.size();
   }
   if (!next_->list_version) next_->list_version = list_version_in(piece);

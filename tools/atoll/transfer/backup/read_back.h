@@ -48,7 +48,7 @@ class ReadBack {
   void note_update(KeyView key);
 
   // The shown lines of one key must be consecutive, and end_key() follows them.
-  void expect(const crdt::Piece& piece, Duty duty);
+  void expect(const crdt::Piece& saved, Duty duty);
   Status end_key();
   Status expect_deleted(KeyView key);
   // Names every key that is not as the backup has it.

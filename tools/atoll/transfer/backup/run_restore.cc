@@ -250,13 +250,8 @@ class Restore {
     if (!plan_) return ok();
     Plan& plan = *plan_;
     Meter meter("comparing", arguments_.rate);
-    // A string in pieces is compared in the form of its saved string, which may lack the siblings.
-    const LineVisitor add = [&plan](Line&& line) { return plan.add_of_cluster(line); };
-    const LineVisitor join = as_written(add);
-    const auto token = dump(cluster_, selection_, meter, [&](Line&& line) {
-      const bool may_be_joined = !line.is_shown() || line.piece.kind == crdt::Piece::Kind::extents;
-      return (may_be_joined && !plan.has_saved_extents(line.piece.key) ? join : add)(std::move(line));
-    });
+    const auto token =
+        dump(cluster_, selection_, meter, [&plan](Line&& line) { return plan.add_of_cluster(line); });
     return token ? ok() : token.error();
   }
 

@@ -138,6 +138,10 @@ bool Survey::add(const Line& line) {
   if (!long_name_key && (is_long(piece.key) || std::ranges::any_of(piece.items, has_long_name)))
     long_name_key = piece.key;
   if (!newer_key && (piece.kind == crdt::Piece::Kind::stream || has_field_ttls(piece))) newer_key = piece.key;
+  expired_conflicts += std::ranges::count_if(piece.items, [this](const crdt::PieceItem& item) {
+    return item.values.size() > 1 && is_past(item.until_ms, now_ms_);
+  });
+  if (!expired_conflict_key && expired_conflicts > 0) expired_conflict_key = piece.key;
   if (!is_first && piece.kind == crdt::Piece::Kind::stream)
     for (const crdt::PieceItem& item : piece.items)
       if (is_saved_group(item)) context_items_[piece.key].push_back(item);
@@ -227,6 +231,11 @@ void warn_of_unwritten(const Arguments& arguments, const Survey& survey) {
     arguments.warn(
         "skipping " + counted(survey.hidden, "line") +
         R"( with "state":"hidden": values that a concurrent write had hidden are not written back)");
+  if (survey.expired_conflict_key)
+    arguments.warn("skipping " + counted(survey.expired_conflicts, "expired hash field") +
+                   " with conflicting values, first in the key " + key_text(*survey.expired_conflict_key) +
+                   ": those values may have had longer TTLs, which are not saved; `atoll export --from` "
+                   "prints the values");
 }
 
 Status confirm(const Arguments& arguments) { return arguments.yes ? ok() : ask_to_go_on(arguments.json); }

@@ -33,11 +33,13 @@ class Survey {
   std::vector<crdt::PieceItem> context_items_for(const crdt::Piece& piece) const;
 
   uint64_t expired = 0;
-  uint64_t hidden = 0, lost = 0;     // The lines that cannot be written back.
-  std::optional<Key> ordered_key;    // The first sorted set or list.
-  std::optional<Key> long_name_key;  // The first key that is long, or has a long member or field name.
-  std::optional<Key> newer_key;      // The first stream, or hash with TTLs of fields.
-  std::optional<Key> extents_key;    // The first string in extents.
+  uint64_t hidden = 0, lost = 0;            // The lines that cannot be written back.
+  uint64_t expired_conflicts = 0;           // The expired fields that have siblings.
+  std::optional<Key> expired_conflict_key;  // The first key with such a field.
+  std::optional<Key> ordered_key;           // The first sorted set or list.
+  std::optional<Key> long_name_key;         // The first key that is long, or has a long member or field name.
+  std::optional<Key> newer_key;             // The first stream, or hash with TTLs of fields.
+  std::optional<Key> extents_key;           // The first string in extents.
   Bytes common_prefix;
   Witnesses witnesses;
 

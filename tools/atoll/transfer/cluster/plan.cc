@@ -4,14 +4,48 @@
 #include <utility>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/deltas/extent_items.h"
 
 namespace atolldb::tools::backup {
 namespace {
+
+using Kind = crdt::Piece::Kind;
 
 uint64_t chained_hash(uint64_t before, uint64_t number, BytesView bytes) {
   Bytes head;
   append_big_endian(head, before + number);
   return crdt::hash_of(head, bytes).low;
+}
+
+// A string's hash is a sum over its length, its extents without their trailing zeros, and its siblings. These
+// seeds keep the three apart.
+constexpr uint64_t kSeedOfLength = uint64_t{1} << 62, kSeedOfSibling = uint64_t{1} << 63;
+
+uint64_t hash_of_bytes(uint64_t offset, BytesView bytes) {
+  uint64_t sum = 0;
+  for (size_t at = 0; at < bytes.size(); at += crdt::kExtentBytes) {
+    const BytesView extent = bytes.substr(at, crdt::kExtentBytes);
+    if (const size_t last = extent.find_last_not_of('\0'); last != BytesView::npos)
+      sum += chained_hash(0, offset + at, extent.substr(0, last + 1));
+  }
+  return sum;
+}
+
+uint64_t hash_of_sibling(BytesView value, uint64_t until_ms, uint64_t now_ms) {
+  return is_past(until_ms, now_ms) ? 0 : chained_hash(kSeedOfSibling, until_ms, value);
+}
+
+uint64_t hash_of_extent(const crdt::PieceItem& item) {
+  if (crdt::is_length_item(item)) return chained_hash(kSeedOfLength, crdt::length_in(item), {});
+  return hash_of_bytes(crdt::offset_of_slot(crdt::slot_of_item(item)), crdt::plane_in(item).bytes());
+}
+
+uint64_t hash_of_string(const crdt::PieceItem& item, uint64_t now_ms) {
+  const Bytes& winner = item.values.front().value;
+  uint64_t sum = chained_hash(kSeedOfLength, winner.size(), {}) + hash_of_bytes(0, winner);
+  for (auto sibling = item.values.begin() + 1; sibling != item.values.end(); ++sibling)
+    sum += hash_of_sibling(sibling->value, sibling->until_ms, now_ms);
+  return sum;
 }
 
 }  // namespace
@@ -27,23 +61,48 @@ uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t no
   return sum;
 }
 
+std::optional<crdt::Piece> without_expired_winner(const crdt::Piece& piece, uint64_t now_ms) {
+  if (piece.kind != Kind::string || !is_past(piece.until_ms, now_ms) || has_expired(piece, now_ms) ||
+      !piece.items.front().context.empty())
+    return std::nullopt;
+  crdt::Piece rest = piece;
+  std::vector<crdt::PieceValue>& values = rest.items.front().values;
+  values.erase(values.begin());
+  std::erase_if(values, [now_ms](const crdt::PieceValue& value) { return is_past(value.until_ms, now_ms); });
+  rest.until_ms = std::exchange(values.front().until_ms, 0);
+  return rest;
+}
+
 // The hashes of items are summed, so the hash of a collection does not depend on how it was cut into pieces.
+void Plan::add_shown(const crdt::Piece& piece) {
+  if (!current_) {
+    list_index_ = 0;
+    const Kind kind = piece.kind == Kind::extents ? Kind::string : piece.kind;
+    current_ = Content{chained_hash(0, piece.until_ms << 8 | static_cast<uint8_t>(kind), {}), false,
+                       piece.until_ms != 0, State::expired, kind == Kind::string};
+  }
+  if (!has_expired(piece, now_ms_)) current_->state = State::missing;
+  for (const crdt::PieceItem& item : piece.items) {
+    if (is_past(item.until_ms, now_ms_)) continue;
+    current_->has_counter |= !item.context.empty();
+    if (current_->is_string) {
+      current_->hash += piece.kind == Kind::extents ? hash_of_extent(item) : hash_of_string(item, now_ms_);
+      continue;
+    }
+    // A list that was built again has other positions, and must not get its items a second time.
+    const uint64_t of_name =
+        piece.kind == Kind::list ? chained_hash(0, list_index_++, {}) : chained_hash(0, 0, item.name);
+    current_->hash += hash_of_item(item, of_name, now_ms_);
+  }
+}
+
 std::optional<Plan::Content> Plan::sum_up(const Line& line) {
   const crdt::Piece& piece = line.piece;
   if (line.is_shown()) {
-    if (!current_) list_index_ = 0;
-    if (!current_)
-      current_ = Content{chained_hash(0, piece.until_ms << 8 | static_cast<uint8_t>(piece.kind), {}), false,
-                         piece.until_ms != 0, State::expired, piece.kind == crdt::Piece::Kind::extents};
-    if (!has_expired(piece, now_ms_)) current_->state = State::missing;
-    for (const crdt::PieceItem& item : piece.items) {
-      if (is_past(item.until_ms, now_ms_)) continue;
-      // A list that was built again has other positions, and must not get its items a second time.
-      const uint64_t of_name = piece.kind == crdt::Piece::Kind::list ? chained_hash(0, list_index_++, {})
-                                                                     : chained_hash(0, 0, item.name);
-      current_->hash += hash_of_item(item, of_name, now_ms_);
-      current_->has_counter |= !item.context.empty();
-    }
+    const std::optional<crdt::Piece> rest = without_expired_winner(piece, now_ms_);
+    add_shown(rest ? *rest : piece);
+  } else if (current_ && current_->is_string && is_hidden_sibling(piece)) {
+    current_->hash += hash_of_sibling(piece.items.front().values.front().value, piece.until_ms, now_ms_);
   }
   return line.more ? std::nullopt : std::exchange(current_, std::nullopt);
 }
@@ -81,12 +140,6 @@ bool Plan::must_send(KeyView key, bool replaces) {
   finish_backup();
   const Content* const saved = backup_.find(key);
   return saved == nullptr || saved->state != State::equal || (saved->has_counter && !replaces);
-}
-
-bool Plan::has_saved_extents(KeyView key) {
-  finish_backup();
-  const Content* const saved = backup_.find(key);
-  return saved != nullptr && saved->has_extents;
 }
 
 Plan::Found Plan::found(KeyView key) {

@@ -1,6 +1,7 @@
 #pragma once
 // How the keys of a backup differ from the keys of a cluster. The plan first receives the backup's lines, and
-// then the cluster's. It compares values, siblings and expiry times by a hash, and ignores timestamps.
+// then the cluster's. It compares values, siblings and expiry times by a hash. It ignores timestamps, and
+// whether a string is stored in pieces.
 
 #include <cstdint>
 #include <optional>
@@ -13,6 +14,9 @@ namespace atolldb::tools::backup {
 
 // Continues the hash `of_name` with the item's values. Siblings that have expired by `now_ms` are left out.
 uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t now_ms);
+// Returns what is left of a plain string whose winning value has expired while a sibling lives on. Returns
+// nothing for any other piece, and for a sum, because a backup does not say which increments expire with it.
+std::optional<crdt::Piece> without_expired_winner(const crdt::Piece& piece, uint64_t now_ms);
 
 class Plan {
  public:
@@ -34,8 +38,6 @@ class Plan {
   // Whether a restore has to send the key. An equal counter may still lack its base: a counter of 3 that was
   // deleted and then incremented three times must become 6, unless the restore replaces it.
   bool must_send(KeyView key, bool replaces);
-  // Returns whether the backup has the key as a string in pieces.
-  bool has_saved_extents(KeyView key);
   // What the cluster had under a key of the backup.
   enum class Found : uint8_t { nothing, key, expiring_key };
   Found found(KeyView key);
@@ -48,11 +50,12 @@ class Plan {
     bool has_counter = false;
     bool expires = false;  // Once the cluster's key has been added, this speaks of that key.
     State state = State::missing;
-    bool has_extents = false;
+    bool is_string = false;
   };
 
   // Returns the content of a key at its last line, unless the key has only hidden and lost values.
   std::optional<Content> sum_up(const Line& line);
+  void add_shown(const crdt::Piece& piece);
   void finish_backup();
 
   const uint64_t now_ms_;

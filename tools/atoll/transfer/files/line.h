@@ -52,6 +52,13 @@ inline bool has_expired(const crdt::Piece& piece, uint64_t now_ms) {
                      [now_ms](const crdt::PieceValue& sibling) { return is_past(sibling.until_ms, now_ms); });
 }
 
+// Returns whether the piece is a sibling that its string's line lacks. A hidden sum has no timestamp.
+inline bool is_hidden_sibling(const crdt::Piece& piece) {
+  return piece.state == crdt::Piece::State::hidden && piece.kind == crdt::Piece::Kind::string &&
+         piece.items.size() == 1 && piece.items.front().values.size() == 1 &&
+         piece.items.front().values.front().stamp != 0;
+}
+
 // Returns the size of all siblings of a string or field.
 inline size_t value_bytes(const crdt::PieceItem& item) {
   size_t bytes = 0;

@@ -45,17 +45,15 @@ class WholeStringJoiner {
     return bytes_ > std::max(kSmallBytesMax, kGrowthMax * extents * crdt::kExtentBytes);
   }
 
-  // Returns false if the piece stays hidden. So does a sum of increments, which has no timestamp.
+  // Returns false if the piece stays hidden.
   bool try_add_sibling(crdt::Piece& piece) {
-    if (piece.state != crdt::Piece::State::hidden || piece.kind != crdt::Piece::Kind::string ||
-        piece.items.size() != 1 || piece.items.front().values.size() != 1)
-      return false;
+    if (!is_hidden_sibling(piece)) return false;
     if (is_past(piece.until_ms, now_ms_)) return true;
-    if (needs_siblings_ && siblings_.empty() && is_large_and_sparse()) return false;
+    // A node does not store the zeros of a winning value that has expired.
+    const bool is_stored = !is_past(held_.front().piece.until_ms, now_ms_);
+    if (needs_siblings_ && siblings_.empty() && is_stored && is_large_and_sparse()) return false;
     crdt::PieceValue& sibling = piece.items.front().values.front();
-    if (sibling.stamp == 0 || siblings_.size() == crdt::kSiblingsMax ||
-        bytes_ + sibling.value.size() > bytes_max_)
-      return false;
+    if (siblings_.size() == crdt::kSiblingsMax || bytes_ + sibling.value.size() > bytes_max_) return false;
     bytes_ += sibling.value.size();
     siblings_.push_back({std::move(sibling.value), sibling.stamp, piece.until_ms});
     return true;
