@@ -233,15 +233,16 @@ class Pieces(BackupTest):
         def restore(name, *options):
             return json.loads(self.tool("restore", self.path(name), "--yes", "--json", *options))
 
+        expiring = ["plain", "dense", "sparse", "huge"]
         soon = int(time.time() * 1000) + 10_000
         self.cluster.cut("eu", "us")
-        pipeline(us, [["SET", key, "loser"] for key in ("plain", "dense", "sparse", "late", "late sparse")] +
+        pipeline(us, [["SET", key, "loser"] for key in (*expiring, "sum", "late", "late sparse")] +
                  [["SET", "joined", "loser", "PXAT", soon], ["HSET", "hash", "f", "loser"]])
-        offsets = {"dense": 0, "joined": 0, "late": 0, "sparse": 2 << 20, "late sparse": 2 << 20}
+        offsets = {"dense": 0, "joined": 0, "late": 0, "sparse": 2 << 20, "late sparse": 2 << 20, "huge": 20 << 20}
         for _ in range(20):
             pipeline(eu, [["SETRANGE", key, offset, "x" * 6000] for key, offset in offsets.items()] +
-                     [["SET", "plain", "winner"], ["HSET", "hash", "f", "winner"]])
-        pipeline(eu, [["PEXPIREAT", key, soon] for key in ("plain", "dense", "sparse")] +
+                     [["SET", "plain", "winner"], ["HSET", "hash", "f", "winner"], ["SET", "sum", 1], ["INCR", "sum"]])
+        pipeline(eu, [["PEXPIREAT", key, soon] for key in (*expiring, "sum")] +
                  [["PEXPIREAT", "joined", YEAR_2200_MS], ["HPEXPIREAT", "hash", soon, "FIELDS", 1, "f"]])
         self.tool("backup", "--to", self.path("before"), "--prefix", "late")
         self.cluster.heal()
@@ -256,13 +257,13 @@ class Pieces(BackupTest):
         self.assertEqual(self.tool("export", "--pieces", "--prefix", "late").count(b'"hidden"'), 0)
 
         wait_until("the TTLs elapse", lambda: time.time() * 1000 > soon and eu.call("GET", "plain") == b"loser")
-        for key in "plain", "dense", "sparse", "joined":
+        for key in *expiring, "joined":
             self.assertEqual(restore("after", "--prefix", key, "--replace")["plan"]["equal"], 1, key)
             eu.call("DEL", key)
             self.assertEqual(restore("after", "--prefix", key)["read_back"]["equal"], 1, key)
             self.assertEqual(eu.call("GET", key), b"x" * 6000 if key == "joined" else b"loser")
         warnings = self.atoll(self.cluster, "restore", self.path("after"), "--dry-run")[1]
-        self.assertIn('skipping 1 expired hash field with conflicting values, first in the key "hash"', warnings)
+        self.assertRegex(warnings, 'found 2 conflicts in hash fields or counters .* first in the key "(hash|sum)"')
 
     def test_an_exported_string_has_its_siblings_and_its_latest_timestamp(self):
         eu, us = self.start("eu,us")

@@ -54,6 +54,7 @@ class Restore {
   // Does everything that comes before the first write.
   Status prepare() {
     Status status = check_lost_names();
+    if (status) status = fix_time();
     if (status && arguments_.with_users) status = plan_users();
     if (status) status = plan_settings();
     if (status) status = read_back_.begin();
@@ -102,6 +103,14 @@ class Restore {
   }
 
  private:
+  // Values count as expired only if the clocks of this machine and of a node agree.
+  Status fix_time() {
+    const auto time = cluster_.ask_time();
+    if (!time) return time.error();
+    if (time->real_ms != 0) began_ms_ = std::min(began_ms_, time->real_ms);
+    return ok();
+  }
+
   Status plan_users() {
     auto users = UsersRestore::plan(arguments_, cluster_, chain_.newest());
     if (!users) return users.error();
@@ -180,7 +189,7 @@ class Restore {
     Meter meter("looking for keys", arguments_.rate);
     const auto occupied = has_keys(cluster_, selection_, meter);
     if (!occupied) return occupied.error();
-    if (*occupied) plan_.emplace(wall_now_ms(), arguments_.deletes);
+    if (*occupied) plan_.emplace(began_ms_, arguments_.deletes);
     return ok();
   }
 
@@ -403,7 +412,7 @@ class Restore {
   const Chain& chain_ = chosen_.chain;
   const Cluster& cluster_;
   const Selection selection_;
-  const uint64_t began_ms_ = wall_now_ms();
+  uint64_t began_ms_ = wall_now_ms();
   Survey survey_{cluster_};
   SavedIncrements increments_{cluster_, selection_.prefix};
   std::optional<Plan> plan_;  // Absent if the cluster has none of the selected keys.

@@ -138,8 +138,10 @@ bool Survey::add(const Line& line) {
   if (!long_name_key && (is_long(piece.key) || std::ranges::any_of(piece.items, has_long_name)))
     long_name_key = piece.key;
   if (!newer_key && (piece.kind == crdt::Piece::Kind::stream || has_field_ttls(piece))) newer_key = piece.key;
-  expired_conflicts += std::ranges::count_if(piece.items, [this](const crdt::PieceItem& item) {
-    return item.values.size() > 1 && is_past(item.until_ms, now_ms_);
+  const bool has_outlived_winner = is_past(piece.until_ms, now_ms_) && !has_expired(piece, now_ms_);
+  expired_conflicts += std::ranges::count_if(piece.items, [&](const crdt::PieceItem& item) {
+    return item.values.size() > 1 &&
+           (is_past(item.until_ms, now_ms_) || (has_outlived_winner && !item.context.empty()));
   });
   if (!expired_conflict_key && expired_conflicts > 0) expired_conflict_key = piece.key;
   if (!is_first && piece.kind == crdt::Piece::Kind::stream)
@@ -232,10 +234,11 @@ void warn_of_unwritten(const Arguments& arguments, const Survey& survey) {
         "skipping " + counted(survey.hidden, "line") +
         R"( with "state":"hidden": values that a concurrent write had hidden are not written back)");
   if (survey.expired_conflict_key)
-    arguments.warn("skipping " + counted(survey.expired_conflicts, "expired hash field") +
-                   " with conflicting values, first in the key " + key_text(*survey.expired_conflict_key) +
-                   ": those values may have had longer TTLs, which are not saved; `atoll export --from` "
-                   "prints the values");
+    arguments.warn("found " + counted(survey.expired_conflicts, "conflict") +
+                   " in hash fields or counters whose winning value has expired, first in the key " +
+                   key_text(*survey.expired_conflict_key) +
+                   ": other values or increments may have had longer TTLs, which are not saved, so they are "
+                   "not written back; `atoll export --from` prints the saved values");
 }
 
 Status confirm(const Arguments& arguments) { return arguments.yes ? ok() : ask_to_go_on(arguments.json); }

@@ -34,8 +34,8 @@ class Survey {
 
   uint64_t expired = 0;
   uint64_t hidden = 0, lost = 0;            // The lines that cannot be written back.
-  uint64_t expired_conflicts = 0;           // The expired fields that have siblings.
-  std::optional<Key> expired_conflict_key;  // The first key with such a field.
+  uint64_t expired_conflicts = 0;           // The expired fields and sums that have siblings.
+  std::optional<Key> expired_conflict_key;  // The first key with such a field or sum.
   std::optional<Key> ordered_key;           // The first sorted set or list.
   std::optional<Key> long_name_key;         // The first key that is long, or has a long member or field name.
   std::optional<Key> newer_key;             // The first stream, or hash with TTLs of fields.

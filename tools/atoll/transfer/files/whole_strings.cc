@@ -10,6 +10,8 @@
 namespace atolldb::tools::backup {
 namespace {
 
+constexpr uint64_t kLongAgoMs = 1;
+
 class WholeStringJoiner {
  public:
   WholeStringJoiner(LineVisitor visit, size_t bytes_max, uint64_t now_ms, bool needs_siblings)
@@ -19,7 +21,7 @@ class WholeStringJoiner {
     const bool more = line.more;
     if (line.is_shown() && line.piece.kind == crdt::Piece::Kind::extents &&
         (!held_.empty() || try_begin(line.piece))) {
-      held_.push_back(std::move(line));
+      if (held_.empty() || !is_expired_) held_.push_back(std::move(line));
     } else if (held_.empty()) {
       return visit_(std::move(line));
     } else if (!try_add_sibling(line.piece)) {
@@ -30,9 +32,16 @@ class WholeStringJoiner {
   }
 
  private:
-  // Only the first line of a string has its length.
-  bool try_begin(const crdt::Piece& piece) {
+  // Only the first line of a string has its length. An expired string becomes an empty one that has expired
+  // by any clock, so that its size cannot hold back its siblings.
+  bool try_begin(crdt::Piece& piece) {
     if (piece.items.empty() || !crdt::is_length_item(piece.items.front())) return false;
+    is_expired_ = is_past(piece.until_ms, now_ms_);
+    if (is_expired_) {
+      piece.until_ms = kLongAgoMs;
+      piece.items.resize(1);
+      piece.items.front().values.front().value = "0";
+    }
     bytes_ = crdt::length_in(piece.items.front());
     return bytes_ <= bytes_max_;
   }
@@ -49,9 +58,7 @@ class WholeStringJoiner {
   bool try_add_sibling(crdt::Piece& piece) {
     if (!is_hidden_sibling(piece)) return false;
     if (is_past(piece.until_ms, now_ms_)) return true;
-    // A node does not store the zeros of a winning value that has expired.
-    const bool is_stored = !is_past(held_.front().piece.until_ms, now_ms_);
-    if (needs_siblings_ && siblings_.empty() && is_stored && is_large_and_sparse()) return false;
+    if (needs_siblings_ && siblings_.empty() && is_large_and_sparse()) return false;
     crdt::PieceValue& sibling = piece.items.front().values.front();
     if (siblings_.size() == crdt::kSiblingsMax || bytes_ + sibling.value.size() > bytes_max_) return false;
     bytes_ += sibling.value.size();
@@ -61,7 +68,7 @@ class WholeStringJoiner {
 
   Status release(bool more) {
     std::vector<Line> lines = std::exchange(held_, {});
-    if (!needs_siblings_ || !siblings_.empty()) return visit_({join(lines), more});
+    if (!needs_siblings_ || is_expired_ || !siblings_.empty()) return visit_({join(lines), more});
     lines.back().more = more;
     for (Line& line : lines)
       if (Status visited = visit_(std::move(line)); !visited) return visited;
@@ -92,6 +99,7 @@ class WholeStringJoiner {
   std::vector<Line> held_;
   std::vector<crdt::PieceValue> siblings_;
   uint64_t bytes_ = 0;
+  bool is_expired_ = false;
 };
 
 }  // namespace
