@@ -173,6 +173,7 @@ class OneNode(BackupTest):
         first = Path(self.back_up()["file"])
         first.write_bytes(first.read_bytes()[:-5])
         repeating = self.start(self.cluster, "backup", "--to", self.folder, "--every", "1s", "--keep", "1s")
+        self.assertIn(first.name + " is truncated (recorded by", repeating.stderr.readline())
         self.assertRegex(repeating.stderr.readline(), first.name + " is truncated.*taking a full backup")
         wait_until("the first chain is removed", lambda: not first.exists() and len(self.files()) >= 2)
         repeating.terminate()
