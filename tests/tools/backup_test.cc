@@ -271,6 +271,19 @@ TEST_CASE("restore plan: lists are compared by their order, and not by their pos
   CHECK(plan.must_send("swapped", true));
 }
 
+TEST_CASE("restore plan: the siblings of a string are compared by their order, hidden or not") {
+  Plan plan(kNowMs, false);
+  for (const char* const json : {R"({"key":"same","value":"w","siblings":[{"value":"a"},{"value":"b"}]})",
+                                 R"({"key":"swapped","value":"w","siblings":[{"value":"a"},{"value":"b"}]})"})
+    plan.add_of_backup(*parse_line(json));
+  for (const char* const json : {R"({"key":"same","value":"w","siblings":[{"value":"a"}],"more":true})",
+                                 R"({"key":"same","state":"hidden","value":"b","stamp":"1"})",
+                                 R"({"key":"swapped","value":"w","siblings":[{"value":"b"},{"value":"a"}]})"})
+    REQUIRE(plan.add_of_cluster(*parse_line(json)));
+  CHECK_FALSE(plan.must_send("same", true));
+  CHECK(plan.must_send("swapped", true));
+}
+
 TEST_CASE("import: a file as editors and jq save it, yields the same pieces") {
   const std::string a = R"({"key":"a}","value":"1"})",
                     b = R"({"key":"b","fields":[{"field":"\"","value":"2"}]})";

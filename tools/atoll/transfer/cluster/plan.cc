@@ -31,21 +31,13 @@ uint64_t hash_of_bytes(uint64_t offset, BytesView bytes) {
   return sum;
 }
 
-uint64_t hash_of_sibling(BytesView value, uint64_t until_ms, uint64_t now_ms) {
-  return is_past(until_ms, now_ms) ? 0 : chained_hash(kSeedOfSibling, until_ms, value);
-}
-
 uint64_t hash_of_extent(const crdt::PieceItem& item) {
   if (crdt::is_length_item(item)) return chained_hash(kSeedOfLength, crdt::length_in(item), {});
   return hash_of_bytes(crdt::offset_of_slot(crdt::slot_of_item(item)), crdt::plane_in(item).bytes());
 }
 
-uint64_t hash_of_string(const crdt::PieceItem& item, uint64_t now_ms) {
-  const Bytes& winner = item.values.front().value;
-  uint64_t sum = chained_hash(kSeedOfLength, winner.size(), {}) + hash_of_bytes(0, winner);
-  for (auto sibling = item.values.begin() + 1; sibling != item.values.end(); ++sibling)
-    sum += hash_of_sibling(sibling->value, sibling->until_ms, now_ms);
-  return sum;
+uint64_t hash_of_string(BytesView value) {
+  return chained_hash(kSeedOfLength, value.size(), {}) + hash_of_bytes(0, value);
 }
 
 }  // namespace
@@ -73,10 +65,16 @@ std::optional<crdt::Piece> without_expired_winner(const crdt::Piece& piece, uint
   return rest;
 }
 
+// The order of a string's siblings decides which of them is read after the winning value has expired.
+void Plan::add_sibling(BytesView value, uint64_t until_ms) {
+  if (is_past(until_ms, now_ms_)) return;
+  current_->hash += chained_hash(chained_hash(kSeedOfSibling, index_++, {}), until_ms, value);
+}
+
 // The hashes of items are summed, so the hash of a collection does not depend on how it was cut into pieces.
 void Plan::add_shown(const crdt::Piece& piece) {
   if (!current_) {
-    list_index_ = 0;
+    index_ = 0;
     const Kind kind = piece.kind == Kind::extents ? Kind::string : piece.kind;
     current_ = Content{chained_hash(0, piece.until_ms << 8 | static_cast<uint8_t>(kind), {}), false,
                        piece.until_ms != 0, State::expired, kind == Kind::string};
@@ -86,12 +84,15 @@ void Plan::add_shown(const crdt::Piece& piece) {
     if (is_past(item.until_ms, now_ms_)) continue;
     current_->has_counter |= !item.context.empty();
     if (current_->is_string) {
-      current_->hash += piece.kind == Kind::extents ? hash_of_extent(item) : hash_of_string(item, now_ms_);
+      current_->hash +=
+          piece.kind == Kind::extents ? hash_of_extent(item) : hash_of_string(item.values.front().value);
+      for (size_t i = 1; i < item.values.size(); ++i)
+        add_sibling(item.values[i].value, item.values[i].until_ms);
       continue;
     }
     // A list that was built again has other positions, and must not get its items a second time.
     const uint64_t of_name =
-        piece.kind == Kind::list ? chained_hash(0, list_index_++, {}) : chained_hash(0, 0, item.name);
+        piece.kind == Kind::list ? chained_hash(0, index_++, {}) : chained_hash(0, 0, item.name);
     current_->hash += hash_of_item(item, of_name, now_ms_);
   }
 }
@@ -102,7 +103,7 @@ std::optional<Plan::Content> Plan::sum_up(const Line& line) {
     const std::optional<crdt::Piece> rest = without_expired_winner(piece, now_ms_);
     add_shown(rest ? *rest : piece);
   } else if (current_ && current_->is_string && is_hidden_sibling(piece)) {
-    current_->hash += hash_of_sibling(piece.items.front().values.front().value, piece.until_ms, now_ms_);
+    add_sibling(piece.items.front().values.front().value, piece.until_ms);
   }
   return line.more ? std::nullopt : std::exchange(current_, std::nullopt);
 }

@@ -56,12 +56,13 @@ class Plan {
   // Returns the content of a key at its last line, unless the key has only hidden and lost values.
   std::optional<Content> sum_up(const Line& line);
   void add_shown(const crdt::Piece& piece);
+  void add_sibling(BytesView value, uint64_t until_ms);
   void finish_backup();
 
   const uint64_t now_ms_;
   const bool keeps_extra_keys_;
   std::optional<Content> current_;
-  uint64_t list_index_ = 0;  // The index of the current key's next item.
+  uint64_t index_ = 0;  // The index of the current list's next item, or of the current string's next sibling.
   KeyTable<Content> backup_;
   bool is_sorted_ = false;
   Spool extra_keys_;
