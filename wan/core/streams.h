@@ -95,12 +95,17 @@ class Streams final : private MessageHandler {
     return fresh_.empty() ? next : std::min(next, next_batch_);
   }
 
+  // Says what keeps this node's updates for another region waiting.
+  enum class Limit : uint8_t { none, link, receiver };
   struct Lag {
     uint64_t partitions_open = 0;  // this node's outgoing streams that the other region has answered
     uint64_t partitions = 0;
     uint64_t dots = 0;  // updates that are committed here, and that the other region has not acknowledged
     // The newest watermark received, minus the newest watermark whose updates are all committed here.
     uint64_t behind_ms = 0;
+    uint64_t unacknowledged_ms = 0;  // the age of the oldest update of `dots`
+    uint64_t round_trip_ms = 0;      // the longest round trip to the region's nodes, or 0 if it is unknown
+    Limit limit = Limit::none;
     // These count, since the process began: streams that were open when their target went down; streams that
     // restarted because no Ack came; and partitions that were offered as an anti-entropy sync because their
     // deltas had left the replication backlog.

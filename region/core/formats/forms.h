@@ -1,6 +1,6 @@
 #pragma once
 // The format versions of rows, deltas, log records and requests, and the features that depend on them. A
-// program reads all formats up to kForms, but writes only those of releases: 2, 3, 7, 14 and 15.
+// program reads all formats up to kForms, but writes only those of releases: 2, 3, 7, 14, 15 and 16.
 //
 // To add a format, name its features here, raise kForms, storage::kDirectoryFormatMax and
 // topology::kFirstFormatMax, and use each feature only where Compatibility allows it.
@@ -73,11 +73,15 @@ enum class Feature : uint8_t {
   read_barriers = 15,      // A follower answers its own clients' reads after a barrier (rule 73).
   race_reports = 15,  // Regions compare their pops and locks, and a node's status names the keys of races.
   extents = 15,       // Strings that are changed in place are stored in extents (rule 84).
+  // Version 0.7
+  paced_links = 16,            // Two nodes of different regions share one paced stream (rule 90).
+  matching_coordinators = 16,  // Regions of equal size prefer corresponding coordinators (rule 93).
+  streamed_syncs = 16,         // A sync keeps several chunks in flight (rule 94).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 15;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 16;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that
