@@ -47,6 +47,8 @@ def anchors(root, path):
         if heading and not in_code:
             text = re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", heading.group(1)).lower()
             found.append(re.sub(r"[^\w -]", "", text).replace(" ", "-"))
+        if not in_code:
+            found += re.findall(r'<a id="([\w-]+)">', line)  # Such an anchor keeps the links to a moved heading alive.
     # The second heading of one name ends in -1, the third in -2.
     return {anchor + ("-{}".format(found[:at].count(anchor)) if anchor in found[:at] else "")
             for at, anchor in enumerate(found)}

@@ -25,7 +25,7 @@ LITERAL = r'"(?:[^"\\]|\\.)*"'
 # Each pattern matches a whole entry of a page, and captures its name.
 METRIC = r"^\| `((?:atoll|process)_\w+)` \|.*\n"
 ENDPOINT = r"^\| `([A-Z]+ /[^`]*)` \|.*\n"
-ALERT = r"^\n### (Atoll\w+)\n\n.*\n"
+ALERT = r"^\n## (Atoll\w+)\n\n.*\n\n.*\n"
 
 
 def metrics() -> dict[str, str]:
@@ -61,14 +61,15 @@ def endpoints() -> dict[str, str]:
 
 
 def alerts() -> dict[str, str]:
+    """Omits each summary, which is unreadable without the values of its labels. The page's note takes its place."""
     entries = {}
     for group in yaml.safe_load((ROOT / "tools/alerts.yml").read_text())["groups"]:
         for rule in group["rules"]:
-            text = re.sub(r" See docs/\S+$", "", "{summary}. {action}".format(**rule["annotations"]))
-            text = re.sub(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}", lambda found: f"*{found[1].upper()}*", text)
+            text = re.sub(r" See docs/\S+$", "", rule["annotations"]["action"])
+            text = re.sub(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}", r"`\1`", text)
             condition = f"`{rule['expr']}`" + (f" for {rule['for']}" if "for" in rule else "")
             severity = rule["labels"]["severity"].capitalize()
-            entries[rule["alert"]] = f"\n### {rule['alert']}\n\n{severity}: {condition}. {text}{NOTE}\n"
+            entries[rule["alert"]] = f"\n## {rule['alert']}\n\n{severity}: {condition}.{NOTE}\n\n{text}\n"
     return entries
 
 
@@ -123,7 +124,7 @@ def main() -> int:
     pages = {"docs/reference/commands.md": commands_page(arguments.programs.resolve())}
     for path, pattern, entries in [("docs/reference/metrics.md", METRIC, metrics()),
                                    ("docs/reference/http.md", ENDPOINT, endpoints()),
-                                   ("docs/operations/troubleshooting.md", ALERT, alerts())]:
+                                   ("docs/operations/alerts.md", ALERT, alerts())]:
         pages[path] = with_entries((ROOT / path).read_text(), pattern, entries)
     pages["docs/reference/redis.md"] = with_redis_commands((ROOT / "docs/reference/redis.md").read_text())
     outdated = [path for path, text in pages.items() if (ROOT / path).read_text() != text]
