@@ -1,6 +1,7 @@
 #include "crdt/replica/extent_writer.h"
 
 #include <algorithm>
+#include <span>
 #include <string>
 #include <utility>
 
