@@ -1,11 +1,13 @@
 project('atoll', 'cpp',
-  version: '0.6.0',
+  version: '0.7.0',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
   default_options: [
     'cpp_std=c++20', 'warning_level=0', 'optimization=2', 'debug=false', 'b_ndebug=false',
     'default_library=static', 'b_pie=true',
   ])
+
+quick = get_option('profile') == 'quick'
 
 # Users build without warnings, which take time and change with each compiler. `tools/test --strict` turns them on.
 if get_option('warning_level') != '0'
@@ -37,7 +39,7 @@ add_project_arguments('-D_GLIBCXX_ASSERTIONS', language: 'cpp')
 if get_option('b_sanitize') == 'none'
   # What Debian hardens its packages with, except for -fstack-protector-strong, which costs 3 % of a write.
   add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'cpp')
-  if get_option('optimization') != '0'
+  if get_option('optimization') != '0' and not quick
     add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: 'cpp')
   endif
 else
@@ -108,6 +110,8 @@ endif
 command_batch_options = batches ? ['unity=on', 'unity_size=80'] : []
 # What the command does beside the client library takes longer to compile in -O2 than it will ever run.
 command_options = command_batch_options + ['optimization=1']
+
+subdir('tools/quick')
 
 if client_only
   subdir('crdt')
@@ -182,11 +186,11 @@ elif get_option('tests')
   # Simulator and growth laws are programs for people, too: they land beside the others.
   # jemalloc saves a quarter of a simulation's time. atoll-scale does without it, because it measures glibc's heap.
   executable('atoll-sim', atoll_sim_sources, include_directories: root_inc,
-    dependencies: [jemalloc_dep, sim_dep, command_line_dep])
-  executable('atoll-scale', atoll_scale_sources, include_directories: root_inc, dependencies: [scale_dep, command_line_dep])
+    dependencies: [pch['core'], jemalloc_dep, sim_dep, command_line_dep])
+  executable('atoll-scale', atoll_scale_sources, include_directories: root_inc, dependencies: [pch['core'], scale_dep, command_line_dep])
   canaries_exe = executable('atoll-sim-canaries', atoll_sim_canaries_sources, include_directories: root_inc,
-    dependencies: [jemalloc_dep, crdt_model_dep, storage_lives_dep, sim_dep, command_line_dep],
-    cpp_args: atoll_sim_canaries_args, override_options: batch_options)
+    dependencies: [pch['core'], jemalloc_dep, crdt_model_dep, storage_lives_dep, sim_dep, command_line_dep],
+    link_whole: hunts_lib, cpp_args: '-DATOLL_CANARIES', override_options: batch_options)
   test('canaries: each bug is caught', yielding, args: yield_args + [canaries_exe], suite: ['check', 'canaries'],
     timeout: 900, verbose: true, priority: 95)
 endif

@@ -16,7 +16,7 @@ client_lib = static_library('client',
   'session.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_dep, topology_dep, request_dep, zmq_dep, threads_dep])
+  dependencies: [pch['base'], crdt_dep, topology_dep, request_dep, zmq_dep, threads_dep])
 client_dep = declare_dependency(link_with: client_lib, include_directories: root_inc,
   dependencies: [crdt_dep, topology_dep, request_dep, threads_dep])
 

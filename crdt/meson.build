@@ -48,7 +48,7 @@ crdt_with_canaries = files(
 crdt_with_canaries_lib = static_library('crdt_with_canaries', crdt_with_canaries,
   include_directories: root_inc,
   override_options: command_batch_options,
-  dependencies: [xxhash_dep])
+  dependencies: [pch['base'], xxhash_dep])
 crdt_lib = static_library('crdt',
   'base/redis_reply.cc',
   'base/decimal.cc',
@@ -122,5 +122,5 @@ crdt_lib = static_library('crdt',
   'rows/outline.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [xxhash_dep, msgpack_dep])
+  dependencies: [pch['base'], xxhash_dep, msgpack_dep])
 crdt_dep = declare_dependency(link_with: [crdt_lib, crdt_with_canaries_lib], include_directories: root_inc, dependencies: [xxhash_dep])

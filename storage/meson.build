@@ -9,10 +9,10 @@ storage_with_canaries = files(
 storage_with_canaries_lib = static_library('storage_with_canaries', storage_with_canaries,
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_dep, lmdb_dep, xxhash_dep, threads_dep])
+  dependencies: [pch['base'], crdt_dep, lmdb_dep, xxhash_dep, threads_dep])
 # The `atoll` command links this library without the store.
 replace_file_lib = static_library('replace_file', 'files/replace_file.cc', include_directories: root_inc,
-  dependencies: crdt_dep)
+  dependencies: [pch['base'], crdt_dep])
 storage_lib = static_library('storage',
   'disk_store.cc',
   'files/directory.cc',
@@ -46,7 +46,7 @@ storage_lib = static_library('storage',
   link_with: replace_file_lib,
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_dep, lmdb_dep, xxhash_dep, threads_dep])
+  dependencies: [pch['base'], crdt_dep, lmdb_dep, xxhash_dep, threads_dep])
 storage_dep = declare_dependency(
   link_with: [storage_lib, storage_with_canaries_lib],
   include_directories: root_inc,

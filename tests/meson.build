@@ -16,15 +16,16 @@ catch_library_dep = declare_dependency(compile_args: '-DCATCH_CONFIG_FAST_COMPIL
   dependencies: [catch2_dep, catch2_main_dep])
 # Most test code runs once, so it is not optimized, which saves a third of its compile time. The linker prefers the test's
 # unoptimized copy of each template to the library's copy, so tests that compute for long use catch_optimized_dep.
-unoptimized_dep = declare_dependency(compile_args: ['-O0', '-U_FORTIFY_SOURCE'])
+unoptimized_dep = declare_dependency(compile_args: ['-O0', '-U_FORTIFY_SOURCE'], dependencies: pch['test'])
 catch_main_dep = declare_dependency(dependencies: [catch_library_dep, unoptimized_dep])
-catch_optimized_dep = declare_dependency(dependencies: catch_library_dep, compile_args: '-O1')
+# In the quick profile, the entry of `pch` beside this dependency sets the level.
+catch_optimized_dep = declare_dependency(dependencies: catch_library_dep, compile_args: quick ? [] : '-O1')
 
 # Of a program, the test cases of a file: '[#name]'. Where there are none, that is a failure.
 only_file = ['--filenames-as-tags', '--warn', no_match_warning]
 
 command_line_lib = static_library('command_line', 'command_line.cc', include_directories: root_inc,
-  dependencies: cli11_dep, override_options: ['optimization=1'])
+  dependencies: [pch['test'], cli11_dep], override_options: ['optimization=1'])
 command_line_dep = declare_dependency(link_with: command_line_lib, include_directories: root_inc)
 
 # Tests that compute for long start first, by their priority, and yield the processor to tests that wait for sockets.

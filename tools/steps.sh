@@ -8,6 +8,7 @@ readonly ROOT
 # Objects compiled in one checkout serve every other one.
 export CCACHE_BASEDIR="${CCACHE_BASEDIR:-$ROOT}"
 export CCACHE_NOHASHDIR="${CCACHE_NOHASHDIR:-1}"
+export CCACHE_PCH_EXTSUM=1 # tools/quick/precompile.py writes the checksums.
 export CCACHE_SLOPPINESS="${CCACHE_SLOPPINESS:-pch_defines,time_macros,include_file_mtime,include_file_ctime}"
 
 # Contributors and CI get all warnings, as errors. A build folder keeps these options until tools/quickstart resets them.

@@ -5,7 +5,7 @@ topology_lib = static_library('topology',
   'section.cc', 'copies/stamped_file.cc', 'tcp_progress.cc', 'topology.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [tomlplusplus_dep, threads_dep],
+  dependencies: [pch['base'], tomlplusplus_dep, threads_dep],
 )
 topology_dep = declare_dependency(link_with: topology_lib, include_directories: root_inc,
                                   dependencies: tomlplusplus_dep.partial_dependency(links: true))

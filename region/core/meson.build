@@ -4,7 +4,7 @@ region_forms_lib = static_library('region_forms',
   'formats/record_codec.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_dep])
+  dependencies: [pch['core'], crdt_dep])
 region_forms_dep = declare_dependency(link_with: region_forms_lib, include_directories: root_inc,
   dependencies: [crdt_dep])
 
@@ -101,7 +101,7 @@ region_core_with_canaries = files(
 region_core_with_canaries_lib = static_library('region_core_with_canaries', region_core_with_canaries,
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
+  dependencies: [pch['core'], crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
 region_core_lib = static_library('region_core',
   'cluster/compatibility.cc',
   'cluster/configurations.cc',
@@ -184,6 +184,6 @@ region_core_lib = static_library('region_core',
   'versions.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
+  dependencies: [pch['core'], crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
 region_core_dep = declare_dependency(link_with: [region_core_lib, region_core_with_canaries_lib], include_directories: root_inc,
   dependencies: [crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])

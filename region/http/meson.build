@@ -39,6 +39,6 @@ http_lib = static_library('http',
   link_with: embedded_lib,
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [services_dep, request_dep, json_dep, prometheus_dep, boost_dep, diagnosis_dep])
+  dependencies: [pch['base'], services_dep, request_dep, json_dep, prometheus_dep, boost_dep, diagnosis_dep])
 http_dep = declare_dependency(link_with: http_lib, include_directories: root_inc,
   dependencies: [services_dep, request_dep, json_dep, prometheus_dep, diagnosis_dep])

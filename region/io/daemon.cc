@@ -12,6 +12,7 @@
 #include "region/io/log/log_line.h"
 #include "region/io/log/stderr_log.h"
 #include "region/io/net/own_address.h"
+#include "region/io/os/build_info.h"
 #include "region/io/os/clock.h"
 #include "region/io/os/fault_watch.h"
 #include "region/io/ports/descriptors.h"
@@ -39,6 +40,9 @@ Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Dae
             "starting" + where(daemon) + " version=" + options.version +
                 " cluster=" + daemon.topology.cluster + " topology=" + daemon.topology.file_digest() +
                 log_field("data", options.data_directory) + " pid=" + std::to_string(getpid()));
+  if (!profile_warning().empty())
+    log.write(LogLevel::info,
+              "slow build" + where(daemon) + " profile=quick" + log_field("remedy", profile_warning()));
   if (auto refusal = read_key(options, log, daemon)) return refusal;
   if (auto refusal = read_token_key(options, log, daemon)) return refusal;
   if (auto refusal = read_users(options, log, daemon)) return refusal;

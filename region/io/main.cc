@@ -11,6 +11,7 @@
 #include "region/io/config/start_file.h"
 #include "region/io/daemon.h"
 #include "region/io/joining/join_messages.h"
+#include "region/io/os/build_info.h"
 #include "region/io/os/large_pages.h"
 #include "region/io/os/standard_descriptors.h"
 #include "topology/topology.h"
@@ -67,8 +68,8 @@ void join_if_invited(DaemonOptions& options) {
 int run(int argc, char** argv) {
   CLI::App app{"atolld: one node of an Atoll cluster"};
   DaemonOptions options;
-  options.version = ATOLL_VERSION;
-  app.set_version_flag("--version", "atolld " ATOLL_VERSION);
+  options.version = build_version();
+  app.set_version_flag("--version", version_text("atolld"));
   app.add_option("--topology", options.topology_file,
                  "The cluster's topology file, which is the same on every node")
       ->required();

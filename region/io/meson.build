@@ -1,3 +1,6 @@
+build_info_lib = static_library('build_info', 'os/build_info.cc', include_directories: root_inc,
+  cpp_args: ['-DATOLL_VERSION="@0@"'.format(meson.project_version()), quick ? '-DATOLL_QUICK_PROFILE' : []])
+
 # A node's settings, users and certificates, for nodes and for the command.
 node_config_lib = static_library('node_config',
   'config/hmac.cc',
@@ -11,7 +14,7 @@ node_config_lib = static_library('node_config',
   'security/tls_stream.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [request_dep, services_dep, resp_dep, topology_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep])
+  dependencies: [pch['base'], request_dep, services_dep, resp_dep, topology_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep])
 node_config_dep = declare_dependency(link_with: node_config_lib, include_directories: root_inc,
   dependencies: [request_dep, services_dep, resp_dep, topology_dep, openssl_dep, openssl_tls_dep])
 region_io_lib = static_library('region_io',
@@ -77,7 +80,8 @@ region_io_lib = static_library('region_io',
   'security/user_allowances.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [node_config_dep, region_core_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
+  link_with: build_info_lib,
+  dependencies: [pch['base'], node_config_dep, region_core_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
                  threads_dep])
 region_io_dep = declare_dependency(link_with: region_io_lib, include_directories: root_inc,
   dependencies: [region_core_dep, request_dep, services_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])
@@ -86,5 +90,4 @@ region_io_dep = declare_dependency(link_with: region_io_lib, include_directories
 # Its command line is parsed once, so CLI11 needs no optimization.
 atolld_main_lib = static_library('atolld_main', 'main.cc',
   override_options: ['optimization=g'],
-  cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
-  dependencies: [region_io_dep, node_dep, cli11_dep])
+  dependencies: [pch['command'], region_io_dep, node_dep, cli11_dep])

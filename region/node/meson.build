@@ -6,7 +6,7 @@ events_with_canaries = files(
 events_lib = static_library('events', events_with_canaries,
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [region_core_dep, services_dep])
+  dependencies: [pch['core'], region_core_dep, services_dep])
 node_lib = static_library('node',
   'admission.cc',
   'audit_port.cc',
@@ -32,6 +32,6 @@ node_lib = static_library('node',
   'wan_port.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [services_dep, region_core_dep, wan_core_dep, json_dep])
+  dependencies: [pch['core'], services_dep, region_core_dep, wan_core_dep, json_dep])
 node_dep = declare_dependency(link_with: [node_lib, events_lib], include_directories: root_inc,
   dependencies: [services_dep, region_core_dep, wan_core_dep])

@@ -17,5 +17,5 @@ rdb_lib = static_library('rdb',
   override_options: batch_options,
   # In a unity build, GCC takes these files for headers, and warns of local types in the frames of coroutines.
   cpp_args: meson.get_compiler('cpp').get_supported_arguments('-Wno-subobject-linkage'),
-  dependencies: [crdt_dep, lzf_dep])
+  dependencies: [pch['base'], crdt_dep, lzf_dep])
 rdb_dep = declare_dependency(link_with: rdb_lib, include_directories: root_inc, dependencies: crdt_dep)

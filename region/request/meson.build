@@ -17,7 +17,7 @@ request_lib = static_library('request',
   '../services/feed/changes.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_dep])
+  dependencies: [pch['base'], crdt_dep])
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 request_with_canaries = files(
   'region_progress.cc',

@@ -98,7 +98,7 @@ resp_lib = static_library('resp',
   'connection/pipeline_turns.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [request_dep, services_dep, rdb_dep, json_dep, openssl_dep])
+  dependencies: [pch['base'], request_dep, services_dep, rdb_dep, json_dep, openssl_dep])
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 resp_with_canaries = files(
   'connection/caching.cc',
@@ -109,6 +109,6 @@ resp_with_canaries = files(
 resp_with_canaries_lib = static_library('resp_with_canaries', resp_with_canaries,
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [request_dep, services_dep])
+  dependencies: [pch['base'], request_dep, services_dep])
 resp_dep = declare_dependency(link_with: [resp_lib, resp_with_canaries_lib],
   include_directories: root_inc, dependencies: [request_dep, services_dep, rdb_dep])

@@ -28,5 +28,5 @@ script_lib = static_library('script',
   metered_lua,
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [resp_dep, lua_headers_dep, msgpack_dep])
+  dependencies: [pch['base'], resp_dep, lua_headers_dep, msgpack_dep])
 script_dep = declare_dependency(link_with: script_lib, include_directories: root_inc, dependencies: [resp_dep])

@@ -10,8 +10,8 @@ subdir('users')
 services_with_canaries_lib = static_library('services_with_canaries',
   audit_with_canaries, pubsub_with_canaries, request_with_canaries, tracking_with_canaries, users_with_canaries,
   override_options: batch_options,
-  dependencies: [request_dep, topology_dep])
+  dependencies: [pch['base'], request_dep, topology_dep])
 services_lib = static_library('services', audit_sources, feed_sources, pubsub_sources, slow_sources, users_sources,
   override_options: batch_options,
-  dependencies: [request_dep, topology_dep])
+  dependencies: [pch['base'], request_dep, topology_dep])
 services_dep = declare_dependency(link_with: [services_lib, services_with_canaries_lib], dependencies: [request_dep, topology_dep])

@@ -1,12 +1,12 @@
 # Real processes: every test starts a cluster of its own on ports that no other has (ports.py), through `atoll dev`.
 # They wait for most of their time, so they run beside each other, and tools/test compiles the other tests meanwhile.
-ledger_lib = static_library('ledger', 'ledger.cc', include_directories: root_inc, dependencies: [request_dep])
+ledger_lib = static_library('ledger', 'ledger.cc', include_directories: root_inc, dependencies: [pch['base'], request_dep])
 test('cluster ledger',
   executable('ledger_test', 'ledger_test.cc', link_with: ledger_lib, dependencies: [catch_main_dep, request_dep]),
   suite: ['fast', 'cluster-ledger'])
 
 cluster_load = executable('cluster_load', 'audit.cc', 'cluster_load.cc', 'load.cc', 'load_spec.cc', 'placed.cc',
-  link_with: ledger_lib, dependencies: [dev_tools_dep, json_dep],
+  link_with: ledger_lib, dependencies: [pch['command'], dev_tools_dep, json_dep],
   override_options: command_options)
 
 python = find_program('/usr/bin/python3', 'python3')  # Debian's, which has Debian's modules

@@ -3,7 +3,7 @@ rapidcheck_dep = meson.get_compiler('cpp').find_library('rapidcheck')
 # Histories of replicas against an oracle; tests/canaries runs them too.
 crdt_model_lib = static_library('crdt_model', 'list_history.cc', 'oracle.cc', 'random_history.cc', 'stream_history.cc',
   'stream_stories.cc', 'merge_history.cc', 'world.cc',
-  dependencies: crdt_dep, cpp_args: '-DATOLL_SLOW_CHECKS', override_options: batch_options)
+  dependencies: [pch['base'], crdt_dep], cpp_args: '-DATOLL_SLOW_CHECKS', override_options: batch_options)
 crdt_model_dep = declare_dependency(link_with: crdt_model_lib, dependencies: crdt_dep)
 
 # One program, so that what they all include is compiled once a batch; each file is a test of its own.
@@ -14,7 +14,7 @@ foreach name : crdt_tests
   crdt_test_sources += name + '_test.cc'
 endforeach
 crdt_test = executable('crdt_test', crdt_test_sources,
-  dependencies: [jemalloc_dep, crdt_model_dep, crdt_dep, catch_optimized_dep, rapidcheck_dep],
+  dependencies: [pch['base'], jemalloc_dep, crdt_model_dep, crdt_dep, catch_optimized_dep, rapidcheck_dep],
   cpp_args: ['-DATOLL_SLOW_CHECKS',
              '-DATOLL_GOLDEN_DIR="' + meson.current_source_dir() / 'golden' + '"'],
   override_options: batch_options)

@@ -1,5 +1,5 @@
 world_lib = static_library('world', 'world.cc', include_directories: root_inc,
-  dependencies: [sim_dep, catch2_dep], override_options: command_options)
+  dependencies: [pch['core'], sim_dep, catch2_dep], override_options: command_options)
 world_dep = declare_dependency(link_with: world_lib, dependencies: [sim_dep])
 
 # One program, so that what its files have in common is compiled a few times and not for each of them.
@@ -28,8 +28,13 @@ foreach name, files : region_tests
     region_test_files += file + '_test.cc'
   endforeach
 endforeach
-region_test = executable('region_test', region_test_files, dependencies: [jemalloc_dep, world_dep, resp_dep, catch_optimized_dep],
-  override_options: batch_options)
+region_cases_lib = static_library('region_cases', region_test_files,
+  dependencies: [pch['core_test'], world_dep, resp_dep, catch_optimized_dep], override_options: batch_options)
+# The linker keeps the first copy of each template, so the optimized libraries come before the test cases.
+region_test = executable('region_test',
+  link_whole: [crdt_lib, crdt_with_canaries_lib, request_lib, storage_lib, storage_with_canaries_lib, region_core_lib,
+               region_core_with_canaries_lib, wan_core_lib, node_lib, world_lib, region_cases_lib],
+  dependencies: [jemalloc_dep, world_dep, resp_dep, catch_optimized_dep])
 foreach name, files : region_tests
   tags = []
   foreach file : files

@@ -113,7 +113,7 @@ sim_lib = static_library('sim',
   'count_runs.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [services_dep, node_dep, node_config_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep, zmq_dep])
+  dependencies: [pch['core'], services_dep, node_dep, node_config_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep, zmq_dep])
 sim_dep = declare_dependency(link_with: sim_lib, dependencies: [services_dep, node_dep, script_dep, virtual_storage_dep, json_dep])
 
 atoll_sim_sources = files('main.cc')
@@ -126,14 +126,14 @@ scale_lib = static_library('scale',
   'scale/traffic.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [sim_dep, json_dep])
+  dependencies: [pch['core'], sim_dep, json_dep])
 scale_dep = declare_dependency(link_with: scale_lib, dependencies: [sim_dep])
 
 atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
 sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'extents_test.cc', 'facts_test.cc', 'failovers_test.cc', 'folding_test.cc', 'groups_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'replicas_test.cc', 'scenario_test.cc',
-  'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
+  'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [pch['core'], scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
   args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['check', 'fast', 'sim'],

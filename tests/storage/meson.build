@@ -1,10 +1,10 @@
 # The daemon's store over a disk in memory, for the simulator and other tests.
-virtual_storage_lib = static_library('virtual_storage', 'virtual_disk.cc', 'virtual_store.cc', dependencies: storage_dep,
+virtual_storage_lib = static_library('virtual_storage', 'virtual_disk.cc', 'virtual_store.cc', dependencies: [pch['base'], storage_dep],
   override_options: batch_options)
 virtual_storage_dep = declare_dependency(link_with: virtual_storage_lib, dependencies: storage_dep)
 
 # Without Catch2: tests/canaries runs them too.
-storage_lives_lib = static_library('storage_lives', 'batches.cc', 'lives.cc', dependencies: storage_dep,
+storage_lives_lib = static_library('storage_lives', 'batches.cc', 'lives.cc', dependencies: [pch['base'], storage_dep],
   override_options: batch_options)
 storage_lives_dep = declare_dependency(link_with: storage_lives_lib, dependencies: virtual_storage_dep)
 
@@ -34,7 +34,7 @@ storage_test = executable('storage_test',
   'virtual_crash_test.cc',
   'virtual_store_test.cc',
   include_directories: root_inc,
-  dependencies: [storage_lives_dep, storage_dep, lmdb_dep, catch_optimized_dep],
+  dependencies: [pch['base'], storage_lives_dep, storage_dep, lmdb_dep, catch_optimized_dep],
   override_options: batch_options)
 test('storage', storage_test, args: ['~[crash]~[sides]'], suite: ['fast', 'storage'], timeout: 120, priority: 69)
 test('storage side trees', storage_test, args: ['[sides]~[crash]~[large]'], suite: ['storage'], timeout: 300, priority: 69)

@@ -154,7 +154,7 @@ class CommandLine(unittest.TestCase):
     def test_version(self):
         status, out, _ = atoll("--version")
         self.assertEqual(status, 0)
-        self.assertRegex(out, r"^atoll \d+\.\d+\.\d+\n$")
+        self.assertRegex(out, r"^atoll \d+\.\d+\.\d+\n(.* quick profile.* --optimized.*\n)?$")
 
     def test_misspelt_commands_get_a_suggestion(self):
         status, out, err = atoll("toplogy", "check")

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "region/io/os/build_info.h"
 #include "region/io/os/standard_descriptors.h"
 #include "tools/atoll/base/checked_options.h"
 #include "tools/atoll/base/command.h"
@@ -170,7 +171,7 @@ int run_command(const std::vector<std::string>& words, ShellState* shell) {
       "Atoll: a multi-region store in which every region takes writes and no update is lost silently",
       "atoll"};
   app.require_subcommand(1);
-  app.set_version_flag("--version", "atoll " ATOLL_VERSION);
+  app.set_version_flag("--version", region::version_text("atoll"));
   app.set_help_all_flag("--help-all", "Print the help of every subcommand");
   const std::string exit_status =
       "Exit status: 0 success; 1 failure, or not found; 2 invalid command line; 3 unknown outcome: a write "

@@ -72,8 +72,8 @@ commands_lib = static_library('commands',
   'transfer/mirror/import_command.cc',
   include_directories: root_inc,
   override_options: command_batch_options + ['optimization=g'],
-  cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
-  dependencies: [cli11_dep, client_dep, diagnosis_dep, json_dep, libedit_dep, node_config_dep, zmq_dep])
+  link_with: build_info_lib,
+  dependencies: [pch['command'], cli11_dep, client_dep, diagnosis_dep, json_dep, libedit_dep, node_config_dep, zmq_dep])
 # What `atoll access`, `bench`, `dev`, `drill` and `topology` are made of, apart from their command lines: tests link it too.
 dev_tools_deps = [services_dep, client_dep, diagnosis_dep, json_dep, node_config_dep, sodium_dep, topology_dep, zmq_dep]
 dev_tools_lib = static_library('dev_tools',
@@ -137,7 +137,7 @@ dev_tools_lib = static_library('dev_tools',
   include_directories: root_inc,
   override_options: command_options,
   link_with: replace_file_lib,
-  dependencies: [dev_tools_deps, resp_dep])
+  dependencies: [pch['command'], dev_tools_deps, resp_dep])
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc, dependencies: dev_tools_deps)
 # `atoll node invite` and `atoll node join` call into the commands' library, which tests do not link.
 joining_lib = static_library('joining',
@@ -146,7 +146,7 @@ joining_lib = static_library('joining',
   'joining/join_files.cc',
   'joining/token_holder.cc',
   override_options: command_batch_options + ['optimization=g'],
-  dependencies: dev_tools_dep)
+  dependencies: [pch['command'], dev_tools_dep])
 # `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
 backup_deps = [dev_tools_dep, services_dep, openssl_dep, openssl_tls_dep, rdb_dep, sodium_dep, zstd_dep]
 backup_lib = static_library('backup',
@@ -228,5 +228,5 @@ backup_lib = static_library('backup',
   'transfer/redis/socket.cc',
   include_directories: root_inc,
   override_options: command_options,
-  dependencies: [backup_deps, resp_dep])
+  dependencies: [pch['command'], backup_deps, resp_dep])
 backup_dep = declare_dependency(link_with: backup_lib, dependencies: backup_deps)

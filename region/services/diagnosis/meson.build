@@ -18,6 +18,6 @@ diagnosis_lib = static_library('diagnosis',
   'upkeep.cc',
   include_directories: root_inc,
   override_options: command_options,
-  dependencies: [json_dep, topology_dep])
+  dependencies: [pch['command'], json_dep, topology_dep])
 diagnosis_dep = declare_dependency(link_with: diagnosis_lib, include_directories: root_inc,
   dependencies: [json_dep, topology_dep])

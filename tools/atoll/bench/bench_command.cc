@@ -13,6 +13,7 @@
 #include <thread>
 #include <vector>
 
+#include "region/io/os/build_info.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/progress.h"
@@ -150,6 +151,7 @@ int run_bench(const Globals& globals, const BenchArgs& args) {
     if (!load) return report("bench", load.error());
     loads.push_back(std::move(*load));
   }
+  if (!region::profile_warning().empty()) std::cerr << "atoll bench: " << region::profile_warning() << "\n";
   if (args.fill)
     if (const Status filled = fill(*loads.front(), args.setting.keys); !filled)
       return report("bench", filled.error());

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 
+#include "region/io/os/build_info.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/connect/connect.h"
@@ -76,6 +77,7 @@ Result<DrillReport> run(DrillCommand& command, const std::string& key_file, Prog
 // Runs a drill with a progress bar, prints the drill's report, and returns the exit status.
 template <typename Drill>
 int execute(const char* name, const Globals& globals, const Drill& drill) {
+  if (!region::profile_warning().empty()) std::cerr << "atoll drill: " << region::profile_warning() << "\n";
   std::optional<Progress> progress(globals.json ? stderr : stdout);
   const auto result = drill(*progress);
   progress.reset();
