@@ -11,7 +11,7 @@ from browser import SOURCE, Browser
 from cluster import wait_until
 
 QUESTIONS = {
-    "CROSSSLOT": "reference/redis",
+    "CROSSSLOT": "concepts/groups",
     "Sidekiq": "reference/queues",
     "disk full": "operations/troubleshooting",
     "restore to a time": "operations/backup",
@@ -31,6 +31,12 @@ QUESTIONS = {
     "kuberne": "operations/kubernetes",
     "value size limit": "reference/limits",
     "OOM": "operations/sizing",
+    "HGETALL": "reference/redis",
+    "RPO": "concepts/guarantees",
+    "uninstall": "operations/install",
+    "ElastiCache": "operations/migrating",
+    "known issues": "operations/known-issues",
+    "AtollDiskFull": "operations/alerts",
 }
 RESULTS = "return [...document.querySelectorAll('.md-search-result__item > a:first-child')].map(a => a.pathname)"
 
@@ -69,6 +75,10 @@ class Site(unittest.TestCase):
         for question, page in QUESTIONS.items():
             with self.subTest(question):
                 self.assertIn(page, self.first_pages(question))
+
+    def test_search_prefers_an_explanation_to_the_changelog(self):
+        self.open_search("index.html")
+        self.assertEqual(self.first_pages("failover")[0], "concepts/guarantees")
 
     def test_search_starts_although_the_reader_types_while_the_index_loads(self):
         self.browser.resize(1280)

@@ -18,6 +18,8 @@ from mkdocs.structure.toc import get_toc
 from mkdocs.utils import copy_file
 
 CONTENTS = "docs/README.md"
+COMMANDS = "docs/reference/redis"
+COMMAND_ROW = re.compile(r"<tr[^>]*>(\n<td><code>((\w+)[\w -]*)</code></td>\n<td>([a-z ]+)</td>)")
 LINK = re.compile(r"\[([^]]+)\]\(([^)#]+\.md)\)")
 MARKDOWN = MarkdownIt("commonmark").enable("table")
 log = logging.getLogger("mkdocs.hooks")
@@ -92,7 +94,8 @@ def on_page_content(html: str, page: Any, config: Any, files: Any) -> str:
             for name in child.attrs.keys() & {"href", "src"}:
                 child.attrs[name] = site_address(str(child.attrs[name]), page, config, files)
     page.toc = get_toc(nest_toc_tokens(headings))
-    return MARKDOWN.renderer.render(tokens, MARKDOWN.options, {})
+    html = MARKDOWN.renderer.render(tokens, MARKDOWN.options, {})
+    return COMMAND_ROW.sub(r'<tr id="\3">\1', html) if page.file.src_uri == COMMANDS + ".md" else html
 
 
 def on_env(env: Any, config: Any, files: Any) -> None:
@@ -105,6 +108,13 @@ def on_env(env: Any, config: Any, files: Any) -> None:
                 log.warning("%s: found a link to %s#%s, expected a heading of that page", name, path, heading)
 
 
+def command_entries(site: Path) -> list[dict[str, str]]:
+    """Makes a search result of each row of Redis commands, because one word counts little in the whole table."""
+    rows = COMMAND_ROW.findall((site / f"{COMMANDS}.html").read_text())
+    return [{"location": f"{COMMANDS}.html#{first}", "title": names, "text": f"{names} ({support})"}
+            for _, names, first, support in rows]
+
+
 def on_post_build(config: Any) -> None:
     """Writes the scripts of theme/offline.js. The internals have their own index, so that they hide no user's page."""
     folder = Path(config.site_dir, "search")
@@ -112,6 +122,7 @@ def on_post_build(config: Any) -> None:
     ranking = Path(__file__).with_name("ranking.js")
     (folder / "worker.js").write_text("searchWorker = " + json.dumps(worker.read_text() + "\n" + ranking.read_text()))
     index = json.loads((folder / "search_index.json").read_text())
+    index["docs"] += command_entries(folder.parent)
     empty = json.dumps({**index, "docs": []})
     (folder / "search_index.json").write_text(empty)
     (folder / "search_index.js").write_text("var __index = " + empty)

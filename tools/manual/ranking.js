@@ -4,6 +4,7 @@
   const { lunr } = self;
   const HEADING_BOOST = 3;
   const PREFIX_BOOST = 0.05;
+  const CHANGELOG_BOOST = 0.3; // The changelog mentions every subject, but explains none.
   const stem = (word) => lunr.stemmer(new lunr.Token(word)).toString();
 
   const { field } = lunr.Builder.prototype;
@@ -25,6 +26,7 @@
     for (const { matchData: { metadata } } of results) {
       for (const word of words) if (metadata[stem(word)]) metadata[word] ??= {};
     }
+    for (const result of results) if (result.ref.startsWith("CHANGELOG")) result.score *= CHANGELOG_BOOST;
     return results;
   };
 }
