@@ -240,6 +240,7 @@ class Text(HouseTest):
     def test_links(self):
         self.refused(text_test.check, {"docs/a.md": "[b](b.md)\n"}, "a file that is there")
         self.refused(text_test.check, {"docs/a.md": "# a\n[b](#b)\n"}, "expected a heading")
+        self.accepted(text_test.check, {"docs/a.md": '<a id="b"></a>\n[b](#b)\n'})
         page = {"docs/b.md": "# The `atoll` command, [twice](b.md)\n## x\n## x\n```\n# no heading\n```\n"}
         for heading in ("the-atoll-command-twice", "x", "x-1"):
             self.accepted(text_test.check, {**page, "docs/a.md": "[b](b.md#{})\n".format(heading)})
