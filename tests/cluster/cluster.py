@@ -9,6 +9,8 @@
 The programs come from the environment: ATOLL (atolld lies beside it) and CLUSTER_LOAD. The suite long sets
 ATOLL_CLUSTER_LONG, which adds the slowest cases and runs the others at their full size."""
 
+import contextlib
+import http.client
 import json
 import os
 import re
@@ -26,6 +28,7 @@ from resp_client import Error
 ATOLL = os.environ.get("ATOLL", "build/atoll")
 CLUSTER_LOAD = os.environ.get("CLUSTER_LOAD", "build/tests/cluster/cluster_load")
 LOG_LINES_SHOWN = 40
+HTTP_PORT_OFFSET, PEER_PORT_OFFSET = 1000, 2000
 WAIT_SECONDS_MAX = 120  # Only a hang exceeds this limit.
 COMMAND_SECONDS_MAX = 300  # A topology change takes a minute on any machine.
 LONG_RUN = "ATOLL_CLUSTER_LONG" in os.environ or "--long" in sys.argv
@@ -106,6 +109,17 @@ class Cluster:
                 self.wipe(node)
         self.dev("up")
 
+    def add_to_topology(self, header: str, text: str) -> None:
+        """Restarts all nodes with `text` in each section of the topology file that has this header."""
+        self.dev("down")
+        with open(self.topology) as file:
+            old = file.read()
+        if header not in old:
+            raise Failed("the topology has no section " + header)
+        with open(self.topology, "w") as file:
+            file.write(old.replace(header, header + "\n" + text))
+        self.dev("up")
+
     def add_settings(self, text):
         """Restarts all nodes with `text` at the end of their settings file."""
         with open(os.path.join(self.dir, "atolld.toml"), "a") as file:
@@ -177,6 +191,14 @@ class Cluster:
 
     def status(self, node):
         return self.statuses(node)[node]
+
+    def metrics(self, node: str, timeout: float = WAIT_SECONDS_MAX) -> dict[str, float]:
+        """Returns the node's metrics by their names, which include the labels."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.port(node) + HTTP_PORT_OFFSET, timeout=timeout)
+        with contextlib.closing(connection):
+            connection.request("GET", "/metrics")
+            text = connection.getresponse().read().decode()
+        return {name: float(value) for name, value in re.findall(r"^(atoll_.*) (\S+)$", text, re.M)}
 
     def processes(self, check=False):
         """What `dev status` says of each node. `check`: all of them serve."""
