@@ -92,17 +92,19 @@ groups:
       summary: 'Node {{ $labels.instance }} refuses features until {{ $value }} of the other nodes run a newer version'
       action: 'Start or upgrade the nodes that `atoll status` names. See docs/operations/troubleshooting.md#atollupgradeunfinished.'
 
-  # The next two rules require a growing lag, because the lag of a healthy link goes up and down.
+  # A lag that stays high raises the alert, but a region that is catching up does not.
   - alert: AtollRegionBehind
-    expr: atoll_region_behind_seconds > 60 and deriv(atoll_region_behind_seconds[5m]) > 0
+    expr: atoll_region_behind_seconds > 60 and deriv(atoll_region_behind_seconds[5m]) > -0.1
     for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'Node {{ $labels.instance }} in region {{ $labels.from }} is {{ $value | humanizeDuration }} behind region
         {{ $labels.to }}'
       action: 'Repair the link between the two regions, or start the nodes of {{ $labels.to }}. If all nodes and links are
-        up, the link is too slow for the rate of writes. See docs/operations/troubleshooting.md#atollregionbehind.'
+        up, `atoll status` says whether the link or the receiving region is too slow.
+        See docs/operations/troubleshooting.md#atollregionbehind.'
 
+  # The number has to grow, because a healthy link can have many updates in flight.
   - alert: AtollRegionLags
     expr: atoll_region_lag_entries > 1000 and deriv(atoll_region_lag_entries[10m]) > 1
     for: 10m
@@ -111,7 +113,8 @@ groups:
       summary: 'Region {{ $labels.to }} is missing {{ $value | humanize }} updates of node {{ $labels.instance }} in region
         {{ $labels.from }}, and the lag is growing'
       action: 'Repair the link between the two regions, or start the nodes of {{ $labels.to }}. If all nodes and links are
-        up, the link is too slow for the rate of writes. See docs/operations/troubleshooting.md#atollregionlags.'
+        up, `atoll status` says whether the link or the receiving region is too slow.
+        See docs/operations/troubleshooting.md#atollregionlags.'
 
   - alert: AtollWritesOnlyHere
     expr: atoll_only_here_seconds > 300

@@ -173,10 +173,15 @@ void add_users(Families& families, const Figures& figures) {
 }
 
 void add_regions(Families& families, const json& status, const json& regions) {
-  constexpr std::array<std::array<const char*, 3>, 4> kGauges{{
+  constexpr std::array<std::array<const char*, 3>, 6> kGauges{{
       {"lag_entries", "atoll_region_lag_entries",
        "Updates committed here that the other region has not acknowledged."},
-      {"behind_ms", "atoll_region_behind_seconds", "Replication lag of this node behind the other region."},
+      {"behind_ms", "atoll_region_behind_seconds",
+       "Replication lag of this node's region behind the other region."},
+      {"unacknowledged_ms", "atoll_region_unacknowledged_seconds",
+       "Age of the oldest update committed here that the other region has not acknowledged."},
+      {"round_trip_ms", "atoll_region_round_trip_seconds",
+       "Longest round trip to the nodes of the other region, or 0 if it is unknown."},
       {"connected", "atoll_region_connected",
        "1 if this node receives heartbeats from at least one node of the other region."},
       {"streams_open", "atoll_region_streams_open",
@@ -184,11 +189,18 @@ void add_regions(Families& families, const json& status, const json& regions) {
   }};
   for (const auto& [field, name, help] : kGauges) {
     MetricFamily& family = families.add(MetricType::Gauge, name, help);
-    const double unit = std::string(field) == "behind_ms" ? 1e-3 : 1;
+    const double unit = std::string_view(field).ends_with("_ms") ? 1e-3 : 1;
     for (const auto& [other, region] : regions.items())
       Families::set(family, {{"from", status.value("region", "")}, {"to", other}},
                     unit * number(region, field));
   }
+  MetricFamily& limited = families.add(
+      MetricType::Gauge, "atoll_region_limited",
+      "1 while the link or the receiver keeps this node's updates for the other region waiting.");
+  for (const auto& [other, region] : regions.items())
+    for (const char* limit : {"link", "receiver"})
+      Families::set(limited, {{"from", status.value("region", "")}, {"to", other}, {"limit", limit}},
+                    region.value("limit", "") == limit ? 1 : 0);
 }
 
 void add_losses(Families& families, const json& status, const json& regions) {
@@ -405,7 +417,8 @@ void add_node(Families& families, const json& status) {
   families.counter("atoll_waits_failed_total",
                    "Waits that ended with fewer copies than their clients required.",
                    number(status, "copy_waits_failed"));
-  gauge("only_here", "atoll_only_here", "Acknowledged writes that no other region is known to have.");
+  gauge("only_here", "atoll_only_here",
+        "Committed updates that no other region is known to have. One update can hold many writes.");
   families.gauge("atoll_only_here_seconds",
                  "Age of the oldest acknowledged write that no other region is known to have.",
                  number(status, "only_here_ms") / 1000);

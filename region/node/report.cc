@@ -225,6 +225,22 @@ json conflicts_of(const region::NodeState& state) {
   }
   return out;
 }
+
+// Returns how long no node of the region has been heard. A process that starts during an outage has never
+// heard the region, and counts from its own start. A region that is being added has no writes yet.
+uint64_t silence_ms(const region::NodeState& state, const topology::Region& region) {
+  constexpr Instant kUnheard{INT64_MIN / 2};
+  Instant since = kUnheard;
+  for (const NodeNumber n : region.nodes) since = std::max(since, state.peers.find(n)->heard);
+  if (since == kUnheard && state.revision.step_of(region.id) == topology::RegionStep::serving)
+    since = state.joined_at;
+  return since > kUnheard ? static_cast<uint64_t>((state.now.monotonic - since).as_millis()) : 0;
+}
+
+const char* limit_name(wan::Streams::Limit limit) {
+  if (limit == wan::Streams::Limit::none) return "none";
+  return limit == wan::Streams::Limit::link ? "link" : "receiver";
+}
 }  // namespace
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
@@ -302,16 +318,15 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
     const auto lag = streams.lag(region.id);
     const bool connected = std::any_of(region.nodes.begin(), region.nodes.end(),
                                        [&](NodeNumber n) { return state.peers.up(n); });
-    Instant heard{INT64_MIN / 2};  // when any node of that region was last heard
-    for (const NodeNumber n : region.nodes) heard = std::max(heard, state.peers.find(n)->heard);
-    const bool silent = !connected && heard.ns > INT64_MIN / 2;
-    const uint64_t silent_ms = silent ? static_cast<uint64_t>((state.now.monotonic - heard).as_millis()) : 0;
     regions[region.name] = {{"connected", connected},
                             {"cut", cuts.blocks_link(region.id)},
                             {"via", via_of(state, detours, region)},
                             {"convergence", convergence_json(lag.convergence)},
                             {"lag_entries", lag.dots},
-                            {"behind_ms", std::max(lag.behind_ms, silent_ms)},
+                            {"behind_ms", std::max(lag.behind_ms, connected ? 0 : silence_ms(state, region))},
+                            {"unacknowledged_ms", has_asked ? lag.unacknowledged_ms : 0},
+                            {"round_trip_ms", connected ? lag.round_trip_ms : 0},
+                            {"limit", connected ? limit_name(lag.limit) : "none"},
                             {"streams_lost", lag.streams_lost},
                             {"streams_stalled", lag.streams_stalled},
                             {"exchanges", lag.exchanges},

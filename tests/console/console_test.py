@@ -116,6 +116,16 @@ class Short(BrowserTest):
             self.assertGreater(len(requested), 5)
             self.assertEqual([url for url in requested if not url.startswith(proxy.address + Proxy.PREFIX)], [])
 
+    def test_links_show_their_round_trip_lag_and_limit(self):
+        with SimulatedNode(REGIONS[:3], 3) as node:
+            node.links = {("eu", "us"): {"unacknowledged_ms": 29_000, "round_trip_ms": 190, "limit": "link"},
+                          ("us", "eu"): {"unacknowledged_ms": 900, "limit": "receiver"}}
+            self.browser.open(node.address + "/console")
+            self.browser.wait_for("9 of 9 nodes up")
+            slow, older, _ = (" ".join(row.split()) for row in self.browser.texts(".links tbody tr"))
+            self.assertRegex(slow, "Lagging ?Slow link to us ?Slow receiver eu ?190 ms ?29 s")
+            self.assertRegex(older, "Direct ?\u2013 ?0 ms")
+
     def test_the_map_of_sixty_nodes_is_readable(self):
         with SimulatedNode(REGIONS[:4], 15) as node:
             node.unheard = {"ap-3"}

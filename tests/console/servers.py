@@ -94,7 +94,7 @@ class SimulatedNode(Server):
 
         links = {other: {"connected": True, "cut": False, "via": [], "lag_entries": 3, "behind_ms": 0,
                          "convergence": histogram(100, 150),
-                         **self.links.get((region, other), {}), **self.links.get((other, region), {})}
+                         **self.links.get((other, region), {}), **self.links.get((region, other), {})}
                  for other in self.regions if other != region}
         return {"start": 1, "clock_ms": int(seconds * 1000), "standing": "vote", "ready": True, "leaving": False,
                 "region_step": "serving", "epochs_held": 256 // self.nodes, "partitions": min(256, 768 // self.nodes),

@@ -84,7 +84,12 @@ TEST_CASE("metrics: the node's status, is told in base units") {
       {},
       R"({"region":"eu","ready":true,"records":30,"syncs":10,"outbox_bytes":5000,"outbox_bytes_max":8000,
       "superseded":2,"partitions_lost":3,"rows_checked":400,
-      "regions":{"us":{"lag_entries":7,"behind_ms":1500,"connected":false}}})");
+      "regions":{"us":{"lag_entries":7,"behind_ms":1500,"connected":false,"unacknowledged_ms":2500,
+      "round_trip_ms":250,"limit":"receiver"}}})");
+  CHECK(line_of(text, R"(atoll_region_unacknowledged_seconds{from="eu",to="us"})") == "2.5");
+  CHECK(line_of(text, R"(atoll_region_round_trip_seconds{from="eu",to="us"})") == "0.25");
+  CHECK(line_of(text, R"(atoll_region_limited{from="eu",to="us",limit="link"})") == "0");
+  CHECK(line_of(text, R"(atoll_region_limited{from="eu",to="us",limit="receiver"})") == "1");
   CHECK(line_of(text, R"(atoll_region_lag_entries{from="eu",to="us"})") == "7");
   CHECK(line_of(text, R"(atoll_region_behind_seconds{from="eu",to="us"})") == "1.5");
   CHECK(line_of(text, R"(atoll_region_connected{from="eu",to="us"})") == "0");

@@ -62,6 +62,7 @@ tests:
   - {series: 'atoll_peers_unreached{instance="AtollPeersUnreached"}', values: '1x90'}
   - {series: 'atoll_awaits_upgrade_of{instance="AtollUpgradeUnfinished"}', values: '1x90'}
   - {series: 'atoll_region_behind_seconds{instance="AtollRegionBehind",from="eu",to="us"}', values: '0+30x90'}
+  - {series: 'atoll_region_behind_seconds{instance="AtollRegionBehind, steadily",from="eu",to="us"}', values: '200x90'}
   - {series: 'atoll_region_lag_entries{instance="AtollRegionLags",from="eu",to="us"}', values: '0+100x90'}
   - {series: 'atoll_only_here_seconds{instance="AtollWritesOnlyHere"}', values: '301+30x90'}
   - {series: 'atoll_outbox_bytes{instance="AtollOutboxFull"}', values: '800000000x90'}
@@ -106,6 +107,7 @@ tests:
     - {value: 1, labels: '{alertname="AtollPeersUnreached",instance="AtollPeersUnreached"}'}
     - {value: 1, labels: '{alertname="AtollUpgradeUnfinished",instance="AtollUpgradeUnfinished"}'}
     - {value: 1, labels: '{alertname="AtollRegionBehind",instance="AtollRegionBehind"}'}
+    - {value: 1, labels: '{alertname="AtollRegionBehind",instance="AtollRegionBehind, steadily"}'}
     - {value: 1, labels: '{alertname="AtollRegionLags",instance="AtollRegionLags"}'}
     - {value: 1, labels: '{alertname="AtollWritesOnlyHere",instance="AtollWritesOnlyHere"}'}
     - {value: 1, labels: '{alertname="AtollOutboxFull",instance="AtollOutboxFull"}'}

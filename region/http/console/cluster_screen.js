@@ -171,7 +171,7 @@ function findingsView(cluster, links) {
 }
 
 /** @param {Cluster} cluster @param {Link} link @returns {Child[]} */
-function linkCells(cluster, { a, b, level, state, lag, waiting }) {
+function linkCells(cluster, { a, b, level, state, lag, roundTrip, limits, waiting }) {
   const p99 = p99Of(
     [
       [a, b],
@@ -180,7 +180,8 @@ function linkCells(cluster, { a, b, level, state, lag, waiting }) {
   );
   return [
     `${a} ${DASH} ${b}`,
-    levelView(level, capital(state)),
+    [levelView(level, capital(state)), limits.map((text) => h("p.small.muted", null, text))],
+    roundTrip ? durationText(roundTrip) : DASH,
     lag === null ? DASH : durationText(lag),
     lag === null ? DASH : countText(waiting),
     p99 === null || !isFinite(p99) ? DASH : durationText(p99),
@@ -197,7 +198,7 @@ function linksView(cluster, links) {
       "div.links",
       { tabindex: links.length > 8 && 0 },
       table(
-        ["Link", "State", "#Lag", "#Waiting", "#p99"],
+        ["Link", "State", "#Round trip", "#Lag", "#Waiting", "#p99"],
         sorted.map((link) => linkCells(cluster, link)),
       ),
     ),
@@ -205,8 +206,8 @@ function linksView(cluster, links) {
       "footer.small.muted",
       null,
       h("p", null, "Lag: how far one region's data is behind the other's"),
-      h("p", null, "Waiting: updates that the other region has yet to confirm"),
-      h("p", null, "p99: the time in which 99% of recent writes were confirmed"),
+      h("p", null, "Waiting: unconfirmed updates, each of which can hold many writes"),
+      h("p", null, "p99: the time in which 99% of recent updates were confirmed"),
     ),
   ];
 }

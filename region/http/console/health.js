@@ -42,6 +42,26 @@ function healthOf(cluster, node) {
 }
 
 /**
+ * Says what keeps the updates for the region `to` waiting, if anything does. The sender with the oldest update decides.
+ * @param {RegionView[]} senders @param {string} to
+ */
+function limitText(senders, to) {
+  const [oldest] = senders
+    .filter((view) => view.limit && view.limit !== "none")
+    .sort((a, b) => (b.unacknowledged_ms || 0) - (a.unacknowledged_ms || 0));
+  if (!oldest) return "";
+  return oldest.limit === "link" ? `Slow link to ${to}` : `Slow receiver ${to}`;
+}
+
+/**
+ * A node before version 0.7 misses the lag of a congested link, but knows which writes all other regions lack.
+ * @param {NodeReport} report @param {string} to @returns {RegionView[]}
+ */
+function regionViews(report, to) {
+  return report.regions[to] ? [{ unacknowledged_ms: report.only_here_ms, ...report.regions[to] }] : [];
+}
+
+/**
  * Joins what the nodes at both ends say about the link.
  * @param {Cluster} cluster @param {string} a @param {string} b @returns {Link}
  */
@@ -49,10 +69,13 @@ function linkBetween(cluster, a, b) {
   const ends = [
     [a, b],
     [b, a],
-  ].map(([from, to]) => reportsOf(nodesOf(cluster, from)).flatMap((report) => report.regions[to] || []));
+  ].map(([from, to]) => reportsOf(nodesOf(cluster, from)).flatMap((report) => regionViews(report, to)));
   const views = ends.flat();
   const via = [...new Set(views.flatMap((view) => view.via || []))];
-  const lag = views.length ? Math.max(...views.map((view) => view.behind_ms)) : null;
+  const isDown = ends.some((end) => end.length && !end.some((view) => view.connected));
+  // A single node that hears nothing reports the length of its silence, which is not its region's lag.
+  const lags = views.flatMap((view) => [view.connected || isDown ? view.behind_ms : 0, view.unacknowledged_ms || 0]);
+  const lag = views.length ? Math.max(...lags) : null;
   /** @type {(level: Level, state: string) => Link} */
   const link = (level, state) => ({
     a,
@@ -61,12 +84,14 @@ function linkBetween(cluster, a, b) {
     state,
     via,
     lag,
+    roundTrip: isDown ? 0 : Math.max(0, ...views.map((view) => view.round_trip_ms || 0)),
+    limits: isDown ? [] : [limitText(ends[0], b), limitText(ends[1], a)].filter(Boolean),
     waiting: sum(views.map((view) => view.lag_entries)),
   });
   if (lag === null) return link("note", "unknown");
   if (via.length) return link("warning", "via " + via.join(", "));
   if (views.some((view) => view.cut)) return link("failure", "cut");
-  if (ends.some((end) => end.length && !end.some((view) => view.connected))) return link("failure", "down");
+  if (isDown) return link("failure", "down");
   return lag >= LAG_WARNING_MS ? link("warning", "lagging") : link("ok", "direct");
 }
 

@@ -155,7 +155,7 @@ function reportView(cluster, node, report) {
         "Other regions",
         null,
         table(
-          ["Region", "Link", "#Lag", "#Waiting"],
+          ["Region", "Link", "#Round trip", "#Lag", "#Waiting updates", "Limit"],
           regions.map(([name, view]) => [
             name,
             view.via && view.via.length
@@ -163,8 +163,10 @@ function reportView(cluster, node, report) {
               : view.cut || !view.connected
                 ? levelView("failure", view.cut ? "Cut" : "Down")
                 : levelView("ok", "Direct"),
+            view.round_trip_ms ? durationText(view.round_trip_ms) : DASH,
             durationText(view.behind_ms),
             countText(view.lag_entries),
+            limitText([view], name) || DASH,
           ]),
         ),
       ),

@@ -27,6 +27,8 @@ function siteLinks(stretched) {
     state: state === "up" ? "direct" : state,
     via: [],
     lag: null,
+    roundTrip: 0,
+    limits: [],
     waiting: 0,
   }));
 }

@@ -16,12 +16,16 @@ type RegionView = {
   via?: string[];
   lag_entries: number;
   behind_ms: number;
+  unacknowledged_ms?: number;
+  round_trip_ms?: number;
+  limit?: string;
   convergence?: Histogram;
 };
 type Suspicion = { peer: string; reason: string; phi: number; for_ms: number };
 type NodeReport = {
   start: number;
   clock_ms: number;
+  only_here_ms?: number;
   standing: string;
   ready: boolean;
   leaving: boolean;
@@ -183,7 +187,17 @@ type SlowRequest = {
 };
 type SlowLog = { entries: SlowRequest[]; nodes: { threshold_us: number }[]; missing: { node: string }[] };
 
-type Link = { a: string; b: string; level: Level; state: string; via: string[]; lag: number | null; waiting: number };
+type Link = {
+  a: string;
+  b: string;
+  level: Level;
+  state: string;
+  via: string[];
+  lag: number | null;
+  roundTrip: number;
+  limits: string[];
+  waiting: number;
+};
 type Sample = {
   at: number;
   requests: number | null;

@@ -114,9 +114,13 @@ void write_atoll(Text& out, const Node& node, const json& status) {
   const auto regions = status.find("regions");
   if (regions != status.end())
     for (const auto& [name, region] : regions->items())
-      out.line("region_" + name, std::string("connected=") + (region.value("connected", false) ? "1" : "0") +
-                                     ",lag_entries=" + std::to_string(number(region, "lag_entries")) +
-                                     ",behind_ms=" + std::to_string(number(region, "behind_ms")));
+      out.line("region_" + name,
+               std::string("connected=") + (region.value("connected", false) ? "1" : "0") +
+                   ",lag_entries=" + std::to_string(number(region, "lag_entries")) +
+                   ",behind_ms=" + std::to_string(number(region, "behind_ms")) +
+                   ",unacknowledged_ms=" + std::to_string(number(region, "unacknowledged_ms")) +
+                   ",round_trip_ms=" + std::to_string(number(region, "round_trip_ms")) +
+                   ",limit=" + region.value("limit", "none"));
 }
 
 }  // namespace

@@ -12,7 +12,8 @@ namespace {
 constexpr const char* kCheckDisks =
     "The nodes repair this by themselves if all replicas run. Check the disks and the RAM of these machines.";
 constexpr const char* kWatchLag =
-    "If the lag keeps growing, check that both regions have a quorum, and the bandwidth of their link.";
+    "If the lag lasts, check the bandwidth of the link, and the quorum, load and disks of the lagging "
+    "region.";
 
 std::optional<uint64_t> find_backup_age(const Reports& nodes) {
   std::optional<uint64_t> least;

@@ -221,7 +221,7 @@ Json take_evidence(const topology::Topology& topology, const Incident& incident,
   move_entries(node, evidence, "regions", explains_region);
   move_entries(node, evidence, "peers", explains_node);
   move_entries(node, evidence, "suspicions", explains_node);
-  for (const char* field : {"only_here", "only_here_ms", "copy_waits_fault"}) {
+  for (const char* field : {"only_here_ms", "copy_waits_fault"}) {
     if (!incident.touches(home) || !node.contains(field)) continue;
     evidence[field] = node[field];
     node.erase(field);

@@ -25,19 +25,15 @@ std::string find_names(const Reports& nodes, const char* field) {
   return joined(names);
 }
 
-struct Alone {
-  uint64_t count = 0, ms = 0;
-};
-
-// Counts each region's writes that no other region has, if the oldest of them is at least kAloneForMs old.
-std::map<std::string, Alone> find_alone(const Reports& nodes) {
-  std::map<std::string, Alone> out;
+// Returns the age of each region's oldest write that no other region has, if it is at least kAloneForMs. The
+// number of those writes is unknown, because one update can hold many writes.
+std::map<std::string, uint64_t> find_alone(const Reports& nodes) {
+  std::map<std::string, uint64_t> out;
   for (const auto& node : nodes) {
-    Alone& alone = out[node.value("region", "")];
-    alone.count += node.value("only_here", uint64_t{0});
-    alone.ms = std::max(alone.ms, node.value("only_here_ms", uint64_t{0}));
+    uint64_t& age_ms = out[node.value("region", "")];
+    age_ms = std::max(age_ms, node.value("only_here_ms", uint64_t{0}));
   }
-  std::erase_if(out, [](const auto& one) { return one.second.ms < kAloneForMs; });
+  std::erase_if(out, [](const auto& one) { return one.second < kAloneForMs; });
   return out;
 }
 
@@ -130,10 +126,10 @@ Lines find_remarks(const Reports& nodes) {
         "these nodes have no [cluster_port] in their settings, so cluster clients reach their keys through "
         "other nodes: " +
         closed);
-  for (const auto& [region, alone] : find_alone(nodes))
-    lines.push_back(region + " has " + std::to_string(alone.count) +
-                    " acknowledged writes that no other region has yet, the oldest for " +
-                    std::to_string(alone.ms / 1000) + " s: they would be lost with it");
+  for (const auto& [region, age_ms] : find_alone(nodes))
+    lines.push_back("losing " + region + " would lose up to the last " +
+                    std::to_string((age_ms + 999) / 1000) +
+                    " s of its acknowledged writes, which no other region has yet");
   if (std::string line = find_token_keys(nodes); !line.empty()) lines.push_back(std::move(line));
   for (const auto& node : nodes) {
     const std::string name = node.value("node", "");

@@ -59,23 +59,6 @@ Lines find_regions_away(const Reports& nodes) {
   return lines;
 }
 
-Lines find_lagging(const Reports& nodes) {
-  std::map<RegionPair, int64_t> behind_ms;  // The key is the lagging and the leading region.
-  for (const Json& node : nodes) {
-    const Json regions = node.value("regions", Json::object());
-    for (const auto& [name, region] : regions.items()) {
-      int64_t& most = behind_ms[{node.value("region", ""), name}];
-      if (region.value("connected", false)) most = std::max(most, region.value("behind_ms", int64_t{0}));
-    }
-  }
-  Lines lines;
-  for (const auto& [pair, ms] : behind_ms)
-    if (ms >= kLastsMs)
-      lines.push_back(pair.first + " is " + std::to_string(ms / 1000) + " s behind " + pair.second +
-                      ", so its reads return older data");
-  return lines;
-}
-
 std::string via_text(const Json& region) {
   std::string text;
   for (const Json& third : region.value("via", Json::array()))

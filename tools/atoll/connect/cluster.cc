@@ -27,7 +27,6 @@ constexpr uint32_t kQuestionMs = 3'000;
 constexpr uint32_t kLatestRevisionMs = 1'000;
 constexpr Duration kAliveCheckEvery = Duration::seconds(2);
 constexpr size_t kVersionProbesMax = 4096;
-constexpr uint64_t kLagWorthWarningMs = 60'000;
 
 Error too_old(const std::string& nodes) {
   return {Errc::version, "found nodes of a version without online backups (" + nodes +
@@ -228,7 +227,7 @@ std::vector<std::string> Cluster::cut_off_regions() const {
   if (topology_.regions.size() == 1) return {};
   const region::Response answer = client_->call({.op = region::Op::status, .deadline_ms = kQuestionMs});
   std::vector<std::string> sentences;
-  for (const auto& [name, is_cut, behind_ms] : lagging_regions(answer.value, kLagWorthWarningMs)) {
+  for (const auto& [name, is_cut, behind_ms] : lagging_regions(answer.value)) {
     sentences.push_back("region " + region().name +
                         (is_cut ? " is cut off from" : " lags " + span_text(behind_ms) + " behind") +
                         " region " + name + ", so the latest writes of " + name + " may be missing");

@@ -15,6 +15,7 @@
 #include "crdt/base/human_bytes.h"
 #include "region/services/diagnosis/checks.h"
 #include "region/services/diagnosis/diagnosis.h"
+#include "region/services/diagnosis/links.h"
 #include "region/services/diagnosis/races.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
@@ -75,7 +76,7 @@ std::string peers_up(const Json& status) {
 }
 
 // Returns a text such as "us 0 via sa, ap 12 cut": how many updates each other region lacks, and its link.
-std::string regions_lag(const Json& status) {
+std::string waiting_updates(const Json& status) {
   const auto regions = status.find("regions");
   if (regions == status.end() || !regions->is_object()) return "-";
   std::string out;
@@ -108,7 +109,7 @@ void print_status(const std::vector<Json>& nodes, bool by_site) {
                                                {"coordinates", Align::right},
                                                {"unsettled", Align::right},
                                                {"peers", Align::right},
-                                               {"lag of regions"},
+                                               {"waiting updates"},
                                                {"outbox", Align::right},
                                                {"memtable", Align::right},
                                                {"log", Align::right}}));
@@ -120,12 +121,31 @@ void print_status(const std::vector<Json>& nodes, bool by_site) {
     }
     table.add(shown(std::vector<std::string>{
         name, region, "yes", text_of(node, "start"), text_of(node, "standing"), text_of(node, "epochs_held"),
-        text_of(node, "unsettled"), peers_up(node), regions_lag(node), text_of(node, "outbox_entries"),
+        text_of(node, "unsettled"), peers_up(node), waiting_updates(node), text_of(node, "outbox_entries"),
         bytes_of(node, "memtable_bytes"), bytes_of(node, "log_bytes")}));
   }
   table.print(std::cout);
   for (const Json& node : nodes)
     if (!reachable(node)) std::cerr << text_of(node, "node") << ": " << text_of(node, "unreachable") << "\n";
+}
+
+std::string delay_text(uint64_t ms) {
+  if (ms < 1'000) return std::to_string(ms) + " ms";
+  if (ms < 120'000) return std::to_string(ms / 1'000) + "." + std::to_string(ms / 100 % 10) + " s";
+  return rounded_duration(static_cast<int64_t>(ms));
+}
+
+void print_links(const std::vector<diagnosis::RegionLink>& links) {
+  if (links.empty()) return;
+  Table table(
+      {{"link"}, {"state"}, {"round trip", Table::Align::right}, {"lag", Table::Align::right}, {"limit"}});
+  for (const diagnosis::RegionLink& link : links)
+    table.add({link.from + " to " + link.to, diagnosis::state_of(link),
+               link.round_trip_ms ? delay_text(*link.round_trip_ms) : "-", delay_text(link.lag_ms),
+               link.limit.value_or("-")});
+  std::cout << "\n";
+  table.print(std::cout);
+  std::cout << "\n";
 }
 
 void print_sites(const Json& stretched) {
@@ -176,6 +196,7 @@ int run_status(const Globals& globals) {
                       {"placement", topology.placement.by_slots ? "slots" : "hash"},
                       {"whole_databases", topology::whole_databases_in(topology.placement)},
                       {"stretched", found.stretched},
+                      {"links", diagnosis::links_json(diagnosis::survey_links(nodes))},
                       {"unserved", found.unserved},
                       {"backup_age_ms", found.backup_age_ms ? Json(*found.backup_age_ms) : Json()},
                       {"differences", diagnosis::find_lasting_differences(nodes)},
@@ -186,6 +207,7 @@ int run_status(const Globals& globals) {
               << "\n";
   } else {
     print_status(nodes, topology.is_stretched());
+    print_links(diagnosis::survey_links(nodes));
     if (!found.stretched.is_null()) print_sites(found.stretched);
     const std::string file = topology.file_digest();
     if (std::ranges::any_of(nodes, [&](const Json& node) { return text_of(node, "topology") == file; }))

@@ -16,7 +16,6 @@ constexpr Duration kWatchEvery = Duration::millis(750);
 // The audit trail records each refusal, and each copy of the users that a node sends.
 constexpr Duration kAuditedQuestionEvery = Duration::seconds(60);
 constexpr uint32_t kWatchTimeoutMs = 2'000;
-constexpr uint64_t kRegionLagMsMin = 5'000;
 constexpr const char* kUsersQuestion = "users";
 
 }  // namespace
@@ -76,7 +75,7 @@ void ClusterWatch::take_status(const region::Response& response) {
   }
   const ByRegion before = std::exchange(lacks_, {});
   const uint64_t now_ms = wall_now_ms();
-  for (const LaggingRegion& other : lagging_regions(response.value, kRegionLagMsMin)) {
+  for (const LaggingRegion& other : lagging_regions(response.value)) {
     const auto known = before.find(other.name);
     lacks_[other.name] = known != before.end() ? known->second : now_ms - std::min(now_ms, other.behind_ms);
     if (follows_ && known == before.end())
