@@ -173,7 +173,7 @@ void add_users(Families& families, const Figures& figures) {
 }
 
 void add_regions(Families& families, const json& status, const json& regions) {
-  constexpr std::array<std::array<const char*, 3>, 6> kGauges{{
+  constexpr std::array<std::array<const char*, 3>, 10> kFields{{
       {"lag_entries", "atoll_region_lag_entries",
        "Updates committed here that the other region has not acknowledged."},
       {"behind_ms", "atoll_region_behind_seconds",
@@ -186,9 +186,18 @@ void add_regions(Families& families, const json& status, const json& regions) {
        "1 if this node receives heartbeats from at least one node of the other region."},
       {"streams_open", "atoll_region_streams_open",
        "Replication streams that the other region has acknowledged as open."},
+      {"streams_lost", "atoll_region_streams_lost_total",
+       "Replication streams to the other region whose receiving node went down."},
+      {"streams_stalled", "atoll_region_streams_stalled_total",
+       "Replication streams to the other region that were restarted because no acknowledgement arrived."},
+      {"exchanges", "atoll_region_exchanges_total",
+       "Anti-entropy syncs offered to the other region because updates had left the replication backlog."},
+      {"backlog_syncs", "atoll_region_backlog_syncs_total",
+       "Backlogs of overwrites that have reached the other region as their result, by an anti-entropy sync."},
   }};
-  for (const auto& [field, name, help] : kGauges) {
-    MetricFamily& family = families.add(MetricType::Gauge, name, help);
+  for (const auto& [field, name, help] : kFields) {
+    const bool is_counter = std::string_view(name).ends_with("_total");
+    MetricFamily& family = families.add(is_counter ? MetricType::Counter : MetricType::Gauge, name, help);
     const double unit = std::string_view(field).ends_with("_ms") ? 1e-3 : 1;
     for (const auto& [other, region] : regions.items())
       Families::set(family, {{"from", status.value("region", "")}, {"to", other}},
@@ -201,24 +210,6 @@ void add_regions(Families& families, const json& status, const json& regions) {
     for (const char* limit : {"link", "receiver"})
       Families::set(limited, {{"from", status.value("region", "")}, {"to", other}, {"limit", limit}},
                     region.value("limit", "") == limit ? 1 : 0);
-}
-
-void add_losses(Families& families, const json& status, const json& regions) {
-  constexpr std::array<std::array<const char*, 3>, 4> kCounters{{
-      {"streams_lost", "atoll_region_streams_lost_total",
-       "Replication streams to the other region whose receiving node went down."},
-      {"streams_stalled", "atoll_region_streams_stalled_total",
-       "Replication streams to the other region that were restarted because no acknowledgement arrived."},
-      {"exchanges", "atoll_region_exchanges_total",
-       "Anti-entropy syncs offered to the other region because updates had left the replication backlog."},
-      {"backlog_syncs", "atoll_region_backlog_syncs_total",
-       "Backlogs of overwrites that have reached the other region as their result, by an anti-entropy sync."},
-  }};
-  for (const auto& [field, name, help] : kCounters) {
-    MetricFamily& family = families.add(MetricType::Counter, name, help);
-    for (const auto& [other, region] : regions.items())
-      Families::set(family, {{"from", status.value("region", "")}, {"to", other}}, number(region, field));
-  }
 }
 
 // The status lists the upper bounds of the buckets, and one count more than that.
@@ -573,8 +564,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_users(families, figures);
   add_pubsub(families, status.value("pubsub", json::object()));
   if (const auto regions = status.find("regions"); regions != status.end())
-    for (const auto add : {add_regions, add_losses, add_convergence, add_detours})
-      add(families, status, *regions);
+    for (const auto add : {add_regions, add_convergence, add_detours}) add(families, status, *regions);
   add_link_bytes(families, figures);
   add_failure_detector(families, status);
   add_healing(families, status);
