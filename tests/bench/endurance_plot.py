@@ -9,7 +9,7 @@ from typing import Iterator, NamedTuple
 
 from endurance_verdict import CYCLES, PHASES, SERIES, Points, Run, Verdict
 
-WIDTH, TOP, ROW_HEIGHT, PLOT_HEIGHT, LEFT, RIGHT = 800, 58, 140, 86, 52, 24
+WIDTH, TOP, ROW_HEIGHT, PLOT_HEIGHT, LEFT, RIGHT = 800, 58, 140, 86, 52, 28
 PIXELS_PER_POINT = 1.5
 PHASE_NAMES = {"burst": "Full speed", "throttle": "Throttled link", "restart": "A node is down"}
 STYLE = """text { font: 12px Helvetica, Arial, sans-serif; fill: #1c2b30 }
@@ -17,12 +17,12 @@ STYLE = """text { font: 12px Helvetica, Arial, sans-serif; fill: #1c2b30 }
 .axis { fill: #5c6b70; font-size: 11px } .failed { fill: #b3261e } .grid { stroke: #cfd6d9; stroke-width: 0.6 }
 .burst { fill: #e3eefa } .throttle { fill: #fdebd0 } .restart { fill: #ddd5e8 }
 .first, .second { fill: none; stroke-width: 1.4; stroke-linejoin: round }
-.first { stroke: #00796b } .second { stroke: #c2410c; stroke-dasharray: 4 3 }"""
+.range { fill: #00796b; opacity: 0.15 } .first { stroke: #00796b } .second { stroke: #c2410c; stroke-dasharray: 4 3 }"""
 
 
 class Panel(NamedTuple):
     title: str
-    names: list[str]
+    names: list[str]  # A third series is the upper end of a range that begins at the first series.
     column: int
     row: int
     columns: int = 1
@@ -65,9 +65,14 @@ def draw_panel(run: Run, panel: Panel, verdicts: dict[str, Verdict]) -> Iterator
     for cycle in range(CYCLES + 1):
         label = f"{run.seconds * cycle / CYCLES / 60:.3g}" + (" min" if cycle == CYCLES else "")
         yield text(width * cycle / CYCLES, PLOT_HEIGHT + 15, label, "axis middle")
+
+    def places(line: Points) -> str:
+        return " ".join(f"{width * t / run.seconds:.1f},{PLOT_HEIGHT * (1 - value / top):.1f}" for t, value in line)
+
+    for upper in filter(None, lines[2:]):
+        yield f'<polygon points="{places(lines[0] + upper[::-1])}" class="range"/>'
     for line, style in zip(lines, ("first", "second")):
-        places = " ".join(f"{width * t / run.seconds:.1f},{PLOT_HEIGHT * (1 - value / top):.1f}" for t, value in line)
-        yield f'<polyline points="{places}" class="{style}"/>'
+        yield f'<polyline points="{places(line)}" class="{style}"/>'
     yield "</g>"
 
 
@@ -79,13 +84,13 @@ def draw_legend() -> Iterator[str]:
 
 
 def plot(run: Run, verdicts: dict[str, Verdict]) -> str:
-    lag = Panel("Lag between regions, s", ["lag", "reported_lag"], 0, 0, columns=2)
+    lag = Panel("Lag between regions, s", ["lag", "reported_lag", "lag_max"], 0, 0, columns=2)
     titles = {"commands": "Commands a second",
               **{name: series.title for name, series in SERIES.items() if name not in lag.names}}
     panels = [lag, *(Panel(titles[name], [name], index % 2, 1 + index // 2) for index, name in enumerate(titles))]
     height = TOP + (panels[-1].row + 1) * ROW_HEIGHT
     title = "{}: three regions of three nodes, with {:,.0f} commands a second between the bursts".format(
-        run.header["version"].capitalize(), run.header["rate"])
+        run.header["version"].splitlines()[0].capitalize(), run.header["rate"])
     return "\n".join([
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}" '
         'role="img">', f"<title>{html.escape(title)}</title>", f"<style>{STYLE}</style>",

@@ -32,6 +32,9 @@ class Verdicts(unittest.TestCase):
         self.assert_fails(run_with(memory=lambda t: min(t, 400), rows=lambda t: 50_000 + 500 * (t % 70),
                                    disk=lambda t: 100 if t < 600 else 200, backlog=lambda t: t / 1200))
 
+    def test_a_return_to_the_level_of_the_first_cycle_is_no_growth(self) -> None:
+        self.assert_fails(run_with(latency=lambda t: (3400, 2000, 1200, 3200)[t // 300]))
+
     def test_each_growing_series_fails_alone(self) -> None:
         for name in SERIES.keys() - {"lag", "reported_lag"}:
             self.assert_fails(run_with(**{name: lambda t: 20 * t}), name)

@@ -1,7 +1,7 @@
 """Judges the samples of the endurance benchmark.
 
 A run consists of four equal cycles, which have the same burst and the same faults. The first cycle warms the cluster
-up. A series keeps growing if its median rises from the second cycle to the last, and still rises in the last cycle."""
+up. A series keeps growing if its median rises above those of the first two cycles, and still rises in the last."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def judge_growth(run: Run, name: str) -> Verdict:
     if not medians:
         return NO_SAMPLES
     noise = max(SERIES[name].noise, SERIES[name].noise_share * medians[1])
-    grows = medians[-1] - medians[1] > noise and medians[-1] - medians[-2] > noise / 4
+    grows = medians[-1] - max(medians[:2]) > noise and medians[-1] - medians[-2] > noise / 4
     return Verdict(not grows, "{}; the cycles' medians are {}".format(
         "keeps growing" if grows else "levels off", " / ".join(map(number_text, medians))))
 
@@ -117,12 +117,14 @@ def judge_reported_lag(run: Run) -> Verdict:
                 most = max(one.get("lag_max", one["lag"]) for one in (before, sample))
                 nearest = min(max(reported, least), most)
                 allowed = max(LAG_ERROR_SECONDS_MAX, LAG_ERROR_SHARE_MAX * nearest)
-                errors.append((abs(reported - nearest) / allowed,
+                errors.append(((reported - nearest) / allowed,
                                f"{reported:.1f} s instead of {nearest:.1f} s for {link} at {sample['t']:.0f} s"))
     if not errors:
         return NO_SAMPLES
-    wrong = sum(error > 1 for error, _ in errors)
-    return Verdict(wrong == 0, f"{wrong} of {len(errors)} reports are wrong; the worst says {max(errors)[1]}")
+    low, high = sum(error < -1 for error, _ in errors), sum(error > 1 for error, _ in errors)
+    _, worst = max(errors, key=lambda one: abs(one[0]))
+    return Verdict(low + high == 0,
+                   f"of {len(errors)} reports, {low} are too low and {high} too high; the worst says {worst}")
 
 
 def judge_load(run: Run) -> Verdict:

@@ -17,7 +17,8 @@ from typing import NamedTuple
 from servers import Client
 
 SLOTS, PARTITIONS, KEYS_PER_READ = 16384, 256, 64
-PAUSE_SECONDS, TIMEOUT_SECONDS = 0.1, 10
+PAUSE_SECONDS, TIMEOUT_SECONDS = 0.2, 10
+WRITERS = 4  # A busy node gives one connection too small a share for all keys of a region.
 
 
 class Lag(NamedTuple):
@@ -56,7 +57,8 @@ class LagProbe:
         # Each key has a list of its acknowledged numbers, with the times of their acknowledgements.
         self._written: dict[str, dict[str, list[tuple[int, float]]]] = {
             region: {key: [] for key in key_for_each_partition("probe:" + region)} for region in ports}
-        self._writers = [threading.Thread(target=self._write, args=(region,), daemon=True) for region in ports]
+        self._writers = [threading.Thread(target=self._write, args=(region, writer), daemon=True)
+                         for region in ports for writer in range(WRITERS)]
 
     def __enter__(self) -> LagProbe:
         for writer in self._writers:
@@ -88,11 +90,12 @@ class LagProbe:
             lags[origin] = Lag(max(lags[origin].least, least), max(lags[origin].most, least, most))
         return lags
 
-    def _write(self, region: str) -> None:
+    def _write(self, region: str, writer: int) -> None:
         keys, began, end = list(self._written[region].items()), time.monotonic(), 0
         while not self._stop.wait(PAUSE_SECONDS):
             due = int((time.monotonic() - began) * PARTITIONS)
-            numbers, end = range(max(end, due - PARTITIONS), due), due
+            numbers = [number for number in range(max(end, due - PARTITIONS), due) if number % WRITERS == writer]
+            end = due
             with contextlib.suppress(OSError, EOFError), Client(self._ports[region], TIMEOUT_SECONDS) as client:
                 client.raw(b"".join(Client.encode("SET", keys[number % PARTITIONS][0], number) for number in numbers))
                 for number in numbers:
