@@ -45,6 +45,7 @@ test('model lists', python, args: [files('list_model.py')], suite: specification
 test('model streams', python, args: [files('stream_model.py')], suite: specifications, timeout: 120)
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
+test('model paced links', python, args: [files('paced_link_model.py')], suite: specifications)
 test('model node streams', python, args: [files('node_stream_model.py')], suite: specifications)
 test('model lanes', python, args: [files('lanes_model.py')], suite: specifications)
 test('model disk shares', python, args: [files('disk_shares_model.py')], suite: specifications)
