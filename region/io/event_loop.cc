@@ -31,12 +31,20 @@ int wait_for_events(int epoll, std::span<epoll_event> events, Duration most) {
 // These limits per iteration let many requests share a sync and a frame, without making others wait long.
 constexpr size_t kPeerFramesMax = 64;
 constexpr size_t kClientFramesMax = 256;
-// Limits the time for other regions, whose frames can be slow, and for local peers, on which clients wait.
+// Limits the time for each other region, whose frames can be slow, and for local peers, on which clients
+// wait.
 constexpr Duration kFarFor = Duration::millis(5), kNearFor = Duration::millis(15);
 constexpr Duration kLongEvent = Duration::millis(10), kStall = Duration::millis(50);
 // Slow links need no timer of their own: the engine's ticks wake the loop more often than this.
 constexpr Duration kLookAtLinksEvery = Duration::millis(200);
 constexpr Duration kWaitMax = Duration::seconds(3600);  // This prevents overflows in the timespec.
+
+// Each other region gets as much time as a client port, or equally busy regions would fall behind each other.
+Duration far_share(const topology::Topology& topology) {
+  const auto present =
+      std::ranges::count_if(topology.regions, [](const auto& region) { return !topology::is_gone(region); });
+  return kFarFor * std::max<int64_t>(1, present - 1);
+}
 
 // The time that the requests of one client port get in a turn. The clock is first read after a few requests,
 // and not for every small one.
@@ -157,7 +165,7 @@ void EventLoop::turn(Now now) {
   // `|=` preserves the flags that carry_out() sets in the meantime.
   if (ready.ring || parts_.ring.next_deadline() <= now.monotonic) ready_.ring |= take_ring(now);
   if (ready.transport || parts_.transport.next_deadline() <= now.monotonic)
-    ready_.transport |= take(now, parts_.transport, far_, kFarFor);
+    ready_.transport |= take(now, parts_.transport, far_, far_share(parts_.topology));
   if (next_look_ <= now.monotonic) look_at_links(now);
   if (deadline_ <= now.monotonic) tick(now, began);
   carry_out_much(now);
@@ -373,6 +381,11 @@ void EventLoop::carry_out(Now now) {
   if (parts_.engine.cut_sites() != parts_.ring.cut_sites()) parts_.ring.set_cut(parts_.engine.cut_sites());
   // If the node is alone in its region, the loop may sync the log itself instead of waking a thread.
   const bool syncs = parts_.ring.is_empty() && parts_.store.syncs_quickly();
+  std::vector<BytesView> large;
+  for (const auto& frame : output.frames)
+    if (frame.bytes.size() >= wan::kSharedEndBytesMin && !parts_.ring.has(frame.to))
+      large.push_back(frame.bytes);
+  if (large.size() > 1) parts_.transport.announce(large);
   for (auto& frame : output.frames) {
     if (parts_.ring.has(frame.to))
       parts_.ring.send(frame.to, std::move(frame.bytes));

@@ -66,6 +66,28 @@ TEST_CASE("compression: a frame repeats an earlier one, it takes a few bytes", "
   CHECK(link.pack(frame).body.size() < 40);
 }
 
+TEST_CASE("compression: two peers get the same updates, they share the result unless a stream gains more",
+          "[wan]") {
+  const bool repeats = GENERATE(false, true);
+  CompressedLink link;
+  Prng dice(1);
+  const Bytes repeated = noise(dice, 20'000);
+  int shared = 0;
+  for (int i = 0; i < 50; ++i) {
+    const Bytes updates = (repeats ? repeated : noise(dice, 20'000)) + Bytes(20'000, 'v');
+    Bytes frame = "one header" + updates, other = "another header" + updates;
+    link.sender.announce({frame, other});
+    const FrameKind kind = link.sender.pack(link.now, kReceiverNode, frame, true);
+    CHECK(link.sender.pack(link.now, NodeNumber{3}, other, false) != FrameKind::shared_end);
+    if (kind == FrameKind::shared_end) {
+      ++shared;
+      CHECK(link.receiver.unpack(kSenderNode, kind, frame.substr(0, dice.below(frame.size()))).is_damaged);
+    }
+    REQUIRE(link.deliver({kind, frame}) == "one header" + updates);
+  }
+  CHECK(shared == (repeats ? 1 : 36));
+}
+
 TEST_CASE("compression: large frames do not shrink, most of them are not tried", "[wan]") {
   CompressedLink link;
   Prng dice(1);

@@ -24,7 +24,18 @@ Bytes refusal_of(uint32_t number, StreamFault fault) {
 }
 }  // namespace
 
-FrameKind Compression::pack(Instant now, NodeNumber to, Bytes& frame) {
+// A shared end cannot refer to earlier frames. Each period therefore measures the peer's own stream first,
+// and returns to that stream if sharing costs a quarter more bytes.
+bool Compression::prefers_sharing(const Outgoing& outgoing) {
+  constexpr size_t kMeasuredBytes = 512U << 10;
+  const auto ratio = [](const Yield& yield) {
+    return static_cast<double>(yield.packed) / static_cast<double>(yield.plain + 1);
+  };
+  return outgoing.streamed.plain >= kMeasuredBytes &&
+         ratio(outgoing.shared) <= 1.25 * ratio(outgoing.streamed);
+}
+
+FrameKind Compression::pack(Instant now, NodeNumber to, Bytes& frame, bool reads_shared_ends) {
   if (frame.empty() || frame.size() > kCompressedFrameBytesMax) return FrameKind::node;
   Outgoing& outgoing = outgoing_[to];
   const size_t size = frame.size();
@@ -39,11 +50,16 @@ FrameKind Compression::pack(Instant now, NodeNumber to, Bytes& frame) {
     outgoing.stream.emplace(static_cast<uint32_t>(random_.next()));
     ++compressors_;
   }
-  const FrameKind kind =
-      outgoing.stream->has_begun() ? FrameKind::next_compressed : FrameKind::first_compressed;
-  frame = outgoing.stream->compress(frame);
-  if (size >= kLargeFrameBytes && frame.size() > size - size / kLeastSavingShare)
-    outgoing.bytes_to_skip = size * kSkippedForOneTry;
+  FrameKind kind = FrameKind::shared_end;
+  if (!reads_shared_ends || !prefers_sharing(outgoing) || !shared_.pack(frame)) {
+    kind = outgoing.stream->has_begun() ? FrameKind::next_compressed : FrameKind::first_compressed;
+    frame = outgoing.stream->compress(frame);
+  }
+  if (size < kLargeFrameBytes) return kind;
+  Yield& yield = kind == FrameKind::shared_end ? outgoing.shared : outgoing.streamed;
+  yield.plain += size;
+  yield.packed += frame.size();
+  if (frame.size() > size - size / kLeastSavingShare) outgoing.bytes_to_skip = size * kSkippedForOneTry;
   return kind;
 }
 
@@ -70,6 +86,11 @@ void Compression::on_refusal(Instant now, NodeNumber from, BytesView body) {
 // A frame with another number than the expected one may be a late frame of an earlier connection, so it
 // leaves the present stream as it is.
 Compression::Unpacked Compression::unpack(NodeNumber from, FrameKind kind, BytesView body) {
+  if (kind == FrameKind::shared_end) {
+    Unpacked unpacked{shared_.unpack(body)};
+    unpacked.is_damaged = !unpacked.frame;
+    return unpacked;
+  }
   const std::optional<uint32_t> number = number_of_compressed(body);
   if (!number) return {.frame = {}, .is_damaged = true};
   if (kind == FrameKind::first_compressed) {
@@ -90,8 +111,10 @@ Compression::Unpacked Compression::unpack(NodeNumber from, FrameKind kind, Bytes
 void Compression::tick(Instant now) {
   if (now < period_ends_) return;
   period_ends_ = now + kPeriod;
+  shared_ = {};
   for (auto at = outgoing_.begin(); at != outgoing_.end();) {
     const bool is_quiet = std::exchange(at->second.bytes, 0) < kBusyBytes;
+    at->second.streamed = at->second.shared = {};
     if (is_quiet) end_stream(at->second);
     at = is_quiet && now >= at->second.rests_until ? outgoing_.erase(at) : std::next(at);
   }

@@ -10,11 +10,13 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <vector>
 
 #include "crdt/base/ids.h"
 #include "crdt/base/prng.h"
 #include "crdt/base/time.h"
 #include "wan/io/frame.h"
+#include "wan/io/shared_ends.h"
 #include "wan/io/zstd_stream.h"
 
 namespace atolldb::wan {
@@ -30,8 +32,9 @@ class Compression {
 
   // -- sending, to a peer that reads compressed frames
 
+  void announce(const std::vector<BytesView>& frames) { shared_.announce(frames); }
   // Compresses the frame in place if that is worthwhile, and returns its kind.
-  FrameKind pack(Instant now, NodeNumber to, Bytes& frame);
+  FrameKind pack(Instant now, NodeNumber to, Bytes& frame, bool reads_shared_ends = false);
   // A compressed frame may not arrive, so the next one begins a new stream.
   void restart(NodeNumber to);
   void on_refusal(Instant now, NodeNumber from, BytesView body);
@@ -43,7 +46,7 @@ class Compression {
     Bytes refusal = {};  // If it is not empty, it is the body of a frame for the sender.
     bool is_damaged = false;
   };
-  // Requires: the kind is `first_compressed` or `next_compressed`.
+  // Requires: the kind is `first_compressed`, `next_compressed` or `shared_end`.
   Unpacked unpack(NodeNumber from, FrameKind kind, BytesView body);
 
   // Frees the streams that have become quiet. It has to be called regularly.
@@ -52,7 +55,11 @@ class Compression {
   size_t decompressors() const { return incoming_.size(); }
 
  private:
+  struct Yield {
+    size_t plain = 0, packed = 0;
+  };
   struct Outgoing {
+    Yield streamed, shared;  // These count the large frames of this period.
     std::optional<Compressor> stream;
     size_t bytes = 0;  // in this period
     size_t bytes_to_skip =
@@ -64,9 +71,11 @@ class Compression {
     bool was_used = true;  // in this period
   };
 
+  static bool prefers_sharing(const Outgoing& outgoing);
   void end_stream(Outgoing& outgoing);
 
   Prng random_;
+  SharedEnds shared_;
   std::map<NodeNumber, Outgoing> outgoing_;
   std::map<NodeNumber, Incoming> incoming_;
   size_t compressors_ = 0;

@@ -65,6 +65,9 @@ class ZmqTransport final : public Transport {
   ~ZmqTransport() override;
 
   void adopt(Instant now, const topology::Topology& topology) override;
+  void announce(const std::vector<BytesView>& frames) override {
+    if (compression_) compression_->announce(frames);
+  }
   bool send(Instant now, NodeNumber to, Bytes&& frame, bool urgent) override;
   void send_copy(Instant now, NodeNumber to, Bytes&& frame) override;
   void renew(Instant now, NodeNumber peer) override;
@@ -82,7 +85,8 @@ class ZmqTransport final : public Transport {
     std::unique_ptr<PeerLink> link;  // null between two tries
     BypassLink bypass;
     bool up = false, finding = false;
-    bool reads_compressed = false, reads_parts = false;  // The routing id of the last frame says this.
+    // The routing id of the last frame says what the peer reads.
+    bool reads_compressed = false, reads_parts = false, reads_shared_ends = false;
     Instant due{INT64_MIN};  // while the link is down: when to retry, or when the attempt times out
     Duration pause = kPause;
     Instant changed{INT64_MIN};  // when the link last came up or went down, or else was first tried
@@ -242,7 +246,7 @@ void ZmqTransport::take_addresses(Instant now) {
 }
 
 void ZmqTransport::connect(Instant now, Peer& peer, const sockaddr_storage& address) {
-  const Bytes route = compression_ ? Bytes(kReadsParts) + std::to_string(random_.next()) : Bytes();
+  const Bytes route = compression_ ? Bytes(kReadsSharedEnds) + std::to_string(random_.next()) : Bytes();
   auto link = PeerLink::open(context_, topology::endpoint_of(address), peer.node.public_key, keys_, route);
   if (!link) return end(now, peer, link.error().message);
   peer.link = std::move(*link);
@@ -317,7 +321,8 @@ bool ZmqTransport::send(Instant now, NodeNumber to, Bytes&& frame, bool urgent) 
   const size_t plain_bytes = frame.size();
   const bool ahead = shaper.shapes() && (urgent || shaper.overtakes(now, to, plain_bytes));
   const bool packs = compression_ && peer->up && peer->reads_compressed && !ahead;
-  const FrameKind kind = packs ? compression_->pack(now, to, frame) : FrameKind::node;
+  const FrameKind kind =
+      packs ? compression_->pack(now, to, frame, peer->reads_shared_ends) : FrameKind::node;
   const size_t bytes = frame.size();
   if (!shaper.shapes()) {
     if (!transmit(*peer, std::move(frame), kind)) return false;
@@ -404,11 +409,13 @@ void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, st
     note_source(now, *peer, message.source_fd());
     peer->reads_compressed = route.starts_with(kReadsCompressed);
     peer->reads_parts = route.starts_with(kReadsParts);
+    peer->reads_shared_ends = route.starts_with(kReadsSharedEnds);
   }
   if (!head) return refuse_frame(now, *peer, "problem=\"too short for a head\"");
   const auto kind = is_copy ? FrameKind::node : static_cast<FrameKind>(head->kind);
-  const FrameKind last_kind = compression_ ? FrameKind::stream_refused : FrameKind::node;
-  if (head->version != kFrameVersion || kind < FrameKind::node || kind > last_kind)
+  const FrameKind last_kind = compression_ ? FrameKind::shared_end : FrameKind::node;
+  if (head->version != kFrameVersion || kind < FrameKind::node || kind > last_kind ||
+      kind == FrameKind::segment)
     return refuse_frame(now, *peer,
                         "problem=\"another protocol version\" found=" + std::to_string(head->version) + "/" +
                             std::to_string(head->kind) + " expected=" + std::to_string(kFrameVersion) + "/1");

@@ -24,6 +24,7 @@
 #include "crdt/base/result.h"
 #include "crdt/base/time.h"
 #include "topology/topology.h"
+#include "wan/io/frame.h"
 #include "wan/io/send_backlog.h"
 
 namespace atolldb::wan {
@@ -70,6 +71,8 @@ class Transport {
   // Another topology counts: connections come and go with its regions and nodes, their addresses
   // and their keys.
   virtual void adopt(Instant now, const topology::Topology& topology) = 0;
+  // Shows frames that are about to be sent, so that bytes which they have in common are compressed only once.
+  virtual void announce(const std::vector<BytesView>& frames) = 0;
   // Never blocks. False: the peer's queue is full, the link is cut, or the peer is not in another region; the
   // frame is gone. An `urgent` frame overtakes those that a bandwidth cap holds back.
   virtual bool send(Instant now, NodeNumber to, Bytes&& frame, bool urgent = false) = 0;

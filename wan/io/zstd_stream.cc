@@ -45,6 +45,11 @@ Bytes Compressor::compress(BytesView frame) {
   return body;
 }
 
+void Compressor::restart() {
+  ZSTD_CCtx_reset(context_.get(), ZSTD_reset_session_only);
+  next_ = first_;
+}
+
 Decompressor::Decompressor(uint32_t first_number)
     : context_(ZSTD_createDCtx(), ZSTD_freeDCtx), next_(first_number) {
   ensure(context_ != nullptr, "out of memory for a decompressor");
@@ -67,6 +72,12 @@ std::optional<Bytes> Decompressor::decompress(BytesView body) {
   if (out.pos != size) return std::nullopt;
   frame.pop_back();
   return frame;
+}
+
+void Decompressor::restart(uint32_t first_number) {
+  ZSTD_DCtx_reset(context_.get(), ZSTD_reset_session_only);
+  next_ = first_number;
+  has_begun_ = false;
 }
 
 }  // namespace atolldb::wan

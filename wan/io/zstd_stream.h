@@ -30,6 +30,8 @@ class Compressor {
   bool has_issued(uint32_t number) const { return number - first_ < next_ - first_; }
   // Requires: the frame has at most kCompressedFrameBytesMax bytes.
   Bytes compress(BytesView frame);
+  // Begins a new stream with the same first number, and keeps the memory.
+  void restart();
 
  private:
   std::unique_ptr<ZSTD_CCtx_s, size_t (*)(ZSTD_CCtx_s*)> context_;
@@ -45,6 +47,7 @@ class Decompressor {
   uint32_t expected() const { return next_; }
   // Returns nothing if the body is not the stream's next frame, or is damaged. The stream has then ended.
   std::optional<Bytes> decompress(BytesView body);
+  void restart(uint32_t first_number);
 
  private:
   std::unique_ptr<ZSTD_DCtx_s, size_t (*)(ZSTD_DCtx_s*)> context_;
