@@ -87,6 +87,7 @@ class Engine::Impl {
         node.state().note(LogLevel::warn,
                           "a message of another region is broken peer=" + node.state().name_of(message.from) +
                               " why=\"" + handled.error().message + "\"");
+    port.set_relayed(false);  // Queued parcels, which are admitted later, have come directly.
     if (const auto after = listens(from); after && after != process) streams.handle_peer_up(now, from);
   }
 
@@ -205,6 +206,8 @@ class Engine::Impl {
       for (const auto& [partition, issuer] : news.committed) confirmations.handle_committed(partition);
     if (!news.committed.empty())
       streams.handle_committed(now, std::exchange(news.committed, {}));
+    else if (std::exchange(news.awaited, false))
+      streams.skip_beat(now);
     else if (!news.marked.empty())
       streams.handle_marked(now, std::exchange(news.marked, {}));
     else if (std::exchange(news.sessions, false))
@@ -568,6 +571,7 @@ Output Engine::take_output() {
   impl_->notifier.flush();
   if (impl_->audit_port) impl_->audit_port->flush();
   impl_->broker.flush(impl_->node.state().now.monotonic);
+  impl_->streams.flush(impl_->node.state().now);
   Output out;
   if (impl_->broker.message_bytes() > 0) out.messages = impl_->broker.take_messages();
   std::vector<std::pair<NodeNumber, Bytes>> frames;

@@ -30,6 +30,17 @@ class WanPort final : public wan::Port {
     const region::Peer* peer = node_.state().peers.find(node);
     return peer == nullptr ? 0 : peer->random;
   }
+  uint64_t incarnation() const override {
+    return region::process_of(node_.state().own.start, node_.state().own.random);
+  }
+  bool paces_links() const override {
+    return node_.state().compatibility.allows(region::Feature::paced_links);
+  }
+  size_t arriving_bytes() const override { return node_.work().load.arriving_bytes; }
+  bool has_disk_share() const override {
+    return node_.work().disk_shares.own_disk_allows_stream(node_.state());
+  }
+  void end_frame(NodeNumber to) override { node_.work().out.end_frame(to); }
   std::vector<PartitionId> coordinated() const override;
   bool coordinates(PartitionId partition) const override;
   bool leads_surely(PartitionId partition) const override {

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -87,8 +88,13 @@ class DeltaStream {
     progress_ = now;
     patience_factor_ = 1;
   }
-  // And that too much does.
-  void slow_down() { window_bytes_ = std::max(kWindowBytesLeast, window_bytes_ / 2); }
+  // Replaces the stream's own window by the window that the destination has granted. A stream that has gone
+  // back or was limited still keeps the smallest window until its oldest entry is acknowledged.
+  void use_window(std::optional<uint64_t> bytes) { granted_bytes_ = bytes.value_or(0); }
+  bool is_half_full(const Outbox& outbox) const {
+    const Amount used = in_flight(outbox);
+    return !room({used.entries * 2, used.bytes * 2});
+  }
   // Shrinks the window to at most `bytes`. Acknowledgements let it grow again.
   void limit_window(uint64_t bytes) { window_bytes_ = std::min(window_bytes_, bytes); }
   // The destination refuses the oldest entries, but may take others behind them.
@@ -129,6 +135,7 @@ class DeltaStream {
     return !received_.empty() && received_.contains(entry.dot);
   }
   bool room(const Amount& in_flight) const {
+    if (granted_bytes_ > 0 && window_bytes_ > kWindowBytesLeast) return in_flight.bytes < granted_bytes_;
     return in_flight.entries < kWindowEntries && in_flight.bytes < window_bytes_;
   }
 
@@ -141,7 +148,7 @@ class DeltaStream {
   uint64_t passed_from_ = 0;
   bool has_news_ = false;  // something was confirmed since they were counted
   Instant progress_;
-  uint64_t window_bytes_ = kWindowBytesLeast;
+  uint64_t window_bytes_ = kWindowBytesLeast, granted_bytes_ = 0;
   int64_t patience_factor_ = 1;
 };
 

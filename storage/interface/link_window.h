@@ -1,6 +1,6 @@
 #pragma once
 // Decides how many bytes may be in flight on a link to another region, so that a slow link stays busy but
-// queues only about one round trip (rule 90 of docs/internals/replication.md). As in FAST TCP, the window is
+// queues only about one round trip (rule 97 of docs/internals/replication.md). As in FAST TCP, the window is
 // scaled by the ratio of the desired to the measured round trip.
 //
 // A standing queue hides the link's own round trip. All congested windows therefore close at the same
@@ -29,9 +29,11 @@ class LinkWindow {
 
   // Returns how many further bytes may leave. The last message may exceed that amount.
   uint64_t room(uint64_t in_flight) const {
-    if (draining_since_ || !base_) return in_flight == 0 ? kBytesMin : 0;
+    if (is_measuring()) return in_flight == 0 ? kBytesMin : 0;
     return bytes_ - std::min(bytes_, in_flight);
   }
+  // Returns whether the window waits for a message that crosses the empty link.
+  bool is_measuring() const { return draining_since_ || !base_; }
   uint64_t bytes() const { return bytes_; }
   // Returns the round trip of the empty link, or zero if it is unknown.
   Duration base_round_trip() const { return base_.value_or(Duration{}); }

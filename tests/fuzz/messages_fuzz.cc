@@ -90,6 +90,11 @@ class WanEcho final : public wan::MessageHandler {
 
   void on(const wan::Open& m) override { encode(m, out); }
   void on(const wan::Batch& m) override { encode(m, out); }
+  void on(const wan::Parcel& m) override {
+    wan::each_batch(m.batches, [](const wan::Batch&, BytesView) {});
+    encode(m, out);
+  }
+  void on(const wan::Receipt& m) override { encode(m, out); }
   void on(const wan::Ack& m) override { encode(m, out); }
   void on(const wan::Marker& m) override { encode(m, out); }
   void on(const wan::Exchange& m) override { encode(m, out); }

@@ -5,6 +5,7 @@
 
 #include "crdt/encoding/wire.h"
 #include "region/core/formats/message.h"
+#include "wan/core/message.h"
 
 namespace atolldb::testing {
 
@@ -16,7 +17,7 @@ bool has(BytesView frame, Type type) {
   reader.skip();  // header
   while (reader.ok() && !reader.at_end()) {
     crdt::Reader message(reader.value());
-    message.array();
+    const size_t elements = message.array();
     const auto found = static_cast<region::MessageType>(message.uint());
     const auto wanted = static_cast<region::MessageType>(type);
     // The messages of a node stream also count as the messages that they abbreviate (rule 72).
@@ -24,6 +25,12 @@ bool has(BytesView frame, Type type) {
         (found == region::MessageType::stream_append && wanted == region::MessageType::append) ||
         (found == region::MessageType::stream_commit && wanted == region::MessageType::progress))
       return true;
+    // A parcel also counts as its batches (rule 97).
+    if (static_cast<wan::MessageType>(found) == wan::MessageType::parcel &&
+        static_cast<wan::MessageType>(type) == wan::MessageType::batch) {
+      for (size_t field = 2; field < elements; ++field) message.skip();
+      if (!message.bin().empty()) return true;
+    }
   }
   return false;
 }

@@ -102,6 +102,9 @@ size_t updates_in(BytesView frame) {
   struct Look : region::MessageHandler {
     void on_wan(BytesView message) override { (void)wan::dispatch(message, batches); }
     struct Batches : wan::MessageHandler {
+      void on(const wan::Parcel& m) override {
+        wan::each_batch(m.batches, [this](const wan::Batch& batch, BytesView) { on(batch); });
+      }
       void on(const wan::Batch& m) override { updates += m.deltas.size(); }
       size_t updates = 0;
     } batches;

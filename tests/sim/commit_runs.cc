@@ -9,6 +9,7 @@
 #include "tests/sim/disk_share_runs.h"
 #include "tests/sim/lane_runs.h"
 #include "tests/sim/node_stream_runs.h"
+#include "tests/sim/paced_runs.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {
@@ -473,6 +474,14 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: lanes, sync", sync_shares_slow_link},
       {"commit: lanes, order", lanes_keep_their_promises},
       {"commit: lanes, between regions", acknowledgements_pass_other_stream},
+      {"commit: paced, busy regions", busy_regions_starve_no_partition},
+      {"commit: paced, slow link", slow_link_queues_little},
+      {"commit: paced, slow receiver", slow_receiver_bounds_its_queue},
+      {"commit: paced, blocked partition", blocked_partition_leaves_window},
+      {"commit: paced, receipts", receipt_names_only_commits},
+      {"commit: paced, restart", receipt_outlives_its_sender},
+      {"commit: paced, lost receipt", lost_receipt_is_asked_for},
+      {"commit: paced, beat", updates_leave_on_beat},
       {"commit: slow disk, stream", stream_meets_slow_disks},
       {"commit: slow disk, sync", sync_meets_slow_disk},
       {"commit: slow disk, writes", writes_meet_long_merge},

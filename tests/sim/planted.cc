@@ -39,6 +39,9 @@ class FrameContents final : region::MessageHandler, wan::MessageHandler {
   void on(const region::AskLeaf&) override { asks_for_leaf = true; }
   void on_wan(BytesView message) override { (void)wan::dispatch(message, *this); }
   void on(const wan::Open&) override { opens_stream = true; }
+  void on(const wan::Parcel& m) override {
+    wan::each_batch(m.batches, [this](const wan::Batch& batch, BytesView) { on(batch); });
+  }
   void on(const wan::Batch& m) override {
     wan::Ack& ack = far_acks.emplace_back();
     ack.partition = m.partition;

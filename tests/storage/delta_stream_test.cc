@@ -122,7 +122,7 @@ TEST_CASE("delta stream: what was sent waits over there, is not sent again, and 
   CHECK_FALSE(stream.stalled(later + kPatience, outbox, kPatience));
   CHECK(stream.stalled(later + kPatience + Duration::millis(1), outbox, kPatience));
   stream.acknowledge(later, outbox, dots(kOurs, 1, first * 2));
-  stream.slow_down();
+  stream.limit_window(2 * DeltaStream::kWindowBytesLeast);
   CHECK(take(stream, later, outbox).size() == first);  // as much as that is under way
 }
 

@@ -21,6 +21,7 @@ TEST_CASE("streams: an update is made in one region, the other gets it once and 
 TEST_CASE("streams: the link is cut and heals, both regions get what was lost and what was written meanwhile",
           "[wan]") {
   TwoRegions regions;
+  regions.link.is_paced = GENERATE(true, false);
   regions.a.set("first", "1");
   REQUIRE(regions.run_until([&] { return regions.a.all_acknowledged(); }));
   regions.a.set("on its way", "2");
@@ -71,6 +72,7 @@ TEST_CASE("streams: updates come before those that they lack, all of them enter"
 
 TEST_CASE("streams: a region has no room, it takes removes alone and the rest once there is room", "[wan]") {
   TwoRegions regions;
+  regions.link.is_paced = GENERATE(true, false);
   regions.a.set("old", "1");
   REQUIRE(regions.run_until([&] { return regions.b.get("old") == "1"; }));
   regions.b.set_room(false);
@@ -86,7 +88,7 @@ TEST_CASE("streams: a region has no room, it takes removes alone and the rest on
 TEST_CASE("streams: a marker overtakes the update that it names, a session waits until both are there",
           "[wan]") {
   TwoRegions regions;
-  regions.link.delays = [](wan::MessageType type) { return type == wan::MessageType::batch; };
+  regions.link.delays = [](wan::MessageType type) { return type == wan::MessageType::parcel; };
   regions.a.set("k", "v");
   regions.b.wait_for(regions.a.entered());
   regions.run_for(Duration::seconds(1));
@@ -113,23 +115,48 @@ TEST_CASE("streams: a region has lost its own update and has no room at first, i
   CHECK(regions.b.pulls_done() == 1);
 }
 
-TEST_CASE("streams: the receiver lags steadily behind the watermarks, it reports that lag", "[wan]") {
-  const uint64_t lag_s = GENERATE(2U, 60U);
-  constexpr PartitionId kPartition = atolldb::testing::MemoryRegion::kPartition;
+TEST_CASE("streams: the cluster agrees on parcels while batches are in flight, each update arrives once",
+          "[wan]") {
   TwoRegions regions;
-  regions.run_for(Duration::seconds(2));
-  const auto deliver = [&regions](const auto& message) {
-    Bytes bytes;
-    encode(message, bytes);
-    regions.b.handle_message({Instant{0} + Duration::seconds(2), 3'000}, bytes);
-  };
-  crdt::Site sender(raw(regions.a.self()));
-  std::vector<Bytes> deltas;
-  for (uint64_t second = 0; second < 300; ++second) {
-    deltas.push_back(crdt::encode(*sender.set("k", "v").delta));
-    if (second >= lag_s) deliver(wan::Batch{kPartition, {deltas[second - lag_s]}});
-    deliver(wan::Marker{kPartition, crdt::Hlc{(second + 1) * 1'000 << 16}, sender.replica.clock()});
+  for (int i = 0; i < 100; ++i) {
+    regions.link.is_paced = i >= 50;
+    regions.a.set("k", std::to_string(i));
+    regions.run_for(TwoRegions::kStep);
   }
-  CHECK(regions.b.behind_ms() >= lag_s * 1'000);
-  CHECK(regions.b.behind_ms() <= lag_s * 1'250);
+  REQUIRE(regions.run_until([&] { return regions.a.all_acknowledged(); }, Duration::seconds(1)));
+  CHECK(regions.b.updates_received() == 100);
+}
+
+TEST_CASE("streams: updates wait, the sender says whether the link or the receiver is the limit", "[wan]") {
+  using Limit = wan::Streams::Limit;
+  const Limit limit = GENERATE(Limit::link, Limit::receiver);
+  TwoRegions regions;
+  regions.a.set("first", "1");
+  regions.run_for(Duration::seconds(2));
+  CHECK(regions.a.lag().round_trip_ms == 10);
+  CHECK(regions.a.lag().limit == Limit::none);
+  regions.b.set_room(limit != Limit::receiver);
+  if (limit == Limit::link)
+    regions.link.delays = [](wan::MessageType type) { return type == wan::MessageType::parcel; };
+  regions.a.set("k", Bytes(100'000, 'v'));
+  regions.run_for(Duration::seconds(2));
+  CHECK(regions.a.lag().limit == limit);
+}
+
+TEST_CASE("streams: a sender reports its lag and falls silent, the receiver adds the silence", "[wan]") {
+  TwoRegions regions;
+  Bytes report;
+  encode(wan::Shipped{0, {}, 29'000}, report);
+  regions.b.handle_message({Instant{0}, 1'000}, report);
+  CHECK(regions.b.lag().behind_ms == 29'000);
+  regions.cut();
+  regions.run_for(Duration::millis(10'500));
+  CHECK(regions.b.lag().behind_ms / 1'000 == 39);
+}
+
+TEST_CASE("parcel: batches of each size class, the encoding in place equals the ordinary one", "[wan]") {
+  const Bytes batches(GENERATE(0U, 255U, 256U, 65'535U, 65'536U), 'b');
+  Bytes expected;
+  encode(wan::Parcel{7, 300, 5, true, batches}, expected);
+  CHECK(wan::encode_around({7, 300, 5, true}, Bytes(batches)) == expected);
 }

@@ -9,6 +9,9 @@ namespace {
 
 size_t updates_in(BytesView message) {
   struct Batches : wan::MessageHandler {
+    void on(const wan::Parcel& m) override {
+      wan::each_batch(m.batches, [this](const wan::Batch& batch, BytesView) { on(batch); });
+    }
     void on(const wan::Batch& m) override { updates += m.deltas.size(); }
     size_t updates = 0;
   } batches;
@@ -95,6 +98,7 @@ void MemoryRegion::step(Now now) {
   if (std::exchange(marked_news_, false)) streams_.handle_marked(now, {kPartition});
   if (waits()) streams_.handle_wanted(now, {{{kPartition, region_of(other())}, wanted_}});
   if (streams_.next_deadline() <= now.monotonic) streams_.handle_tick(now);
+  streams_.flush(now);
 }
 
 void MemoryRegion::finish_pull(MemoryRegion& from) {

@@ -25,6 +25,7 @@ class Link {
 
   // A message waits while this returns true, and others overtake it.
   std::function<bool(wan::MessageType)> delays;
+  bool is_paced = true;  // This is false while the cluster has programs before format 16.
 
   bool up() const { return up_; }
   void set_up(bool up);  // false: messages on their way are lost, too
@@ -55,7 +56,7 @@ class MemoryRegion final : public wan::Port {
   bool waits() const { return covered_ < wanted_; }
   bool all_acknowledged() const { return outbox_.empty(); }  // every update made here, by the other region
   size_t updates_received() const { return updates_received_; }  // in batches, also those that came twice
-  uint64_t behind_ms() const { return streams_.lag(region_of(other())).behind_ms; }
+  wan::Streams::Lag lag() const { return streams_.lag(region_of(other())); }
   size_t pulls_done() const { return pulls_done_; }
 
   // -- for TwoRegions
@@ -78,6 +79,8 @@ class MemoryRegion final : public wan::Port {
   Duration delay(NodeNumber) const override { return {}; }
   std::vector<NodeNumber> slow_senders() const override { return {}; }
   uint32_t process(NodeNumber) const override { return 1; }
+  uint64_t incarnation() const override { return 1; }
+  bool paces_links() const override { return link_.is_paced; }
   std::vector<PartitionId> coordinated() const override { return {kPartition}; }
   bool coordinates(PartitionId partition) const override { return partition == kPartition; }
   const crdt::DotSet& committed(PartitionId) const override { return data_.replica.clock(); }

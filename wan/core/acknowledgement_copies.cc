@@ -8,6 +8,7 @@ namespace atolldb::wan {
 bool is_acknowledgement(BytesView message) {
   const uint64_t type = type_of(message);
   return type == number_of(MessageType::ack) || type == number_of(MessageType::unsent) ||
+         type == number_of(MessageType::receipt) ||
          (type == number_of(MessageType::reached) && !canary("confirmation_not_copied"));
 }
 
@@ -15,6 +16,7 @@ bool is_acknowledgement(BytesView message) {
 void Streams::repeat_acknowledgements() {
   constexpr Duration kRepeatedFor = Duration::seconds(6);
   if (canary("queued_ack_not_repeated")) return;
+  inbound_.repeat_receipts(now_.monotonic - kRepeatedFor);
   for (auto& [key, receiving] : receiving_) {
     if (now_.monotonic - receiving.heard > kRepeatedFor || !port_.is_backed_up(receiving.sender)) continue;
     receiving.told.clear();

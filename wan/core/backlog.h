@@ -1,7 +1,6 @@
 #pragma once
-// Deltas of other regions that have come and may not enter yet: this region's own clients come first, a
-// takeover collects verdicts, or a disk is full. They wait here and are sent once, rather than dropped and
-// sent until they may.
+// Holds the updates of other regions that have arrived for blocked partitions (blocked_streams.cc), so that
+// their senders need not repeat them.
 
 #include <algorithm>
 #include <deque>

@@ -3,6 +3,7 @@
 // Their type numbers begin at 32, because they share frames with the messages of region/core, which passes
 // them on unread. A BytesView in a decoded message points into the received frame.
 
+#include <functional>
 #include <utility>
 #include <vector>
 
@@ -31,6 +32,8 @@ namespace atolldb::wan {
   X(44, probe, Probe)                  \
   X(50, holds, Holds)                  \
   X(51, shipped, Shipped)              \
+  X(52, parcel, Parcel)                \
+  X(53, receipt, Receipt)              \
   X(113, unsent, Unsent)               \
   X(120, await, Await)                 \
   X(121, reached, Reached)
@@ -61,6 +64,30 @@ struct Batch {
     io.behind(!held.empty() || was_wanted, held, was_wanted);
   }
 };
+// A numbered part of the stream between two nodes (rule 97). A parcel without batches asks for a Receipt.
+struct Parcel {
+  uint64_t process = 0;  // The numbers belong to this process of the sender.
+  uint64_t number = 0;
+  uint64_t commit_bytes = 0;  // The sender's own clients have recently put up to this much into one commit.
+  bool is_urgent = false;     // The sender's window is filling up, so receipts should not be delayed.
+  BytesView batches = {};     // These are encoded Batch messages. encode_around() needs this field last.
+  void fields(auto& io) { io(process, commit_bytes, is_urgent, number, batches); }
+};
+using ParcelRuns = std::vector<std::pair<uint64_t, uint64_t>>;  // Each run has its first and its last number.
+inline constexpr uint64_t kGrantBytesMin = 1U << 20;  // This is the window before the first Receipt.
+struct Receipt {
+  uint64_t process = 0;     // This repeats Parcel::process.
+  uint64_t received = 0;    // the highest number that has arrived
+  uint64_t first_open = 0;  // Lower numbers that are not in `committed` are lost, or get an Ack instead.
+  ParcelRuns committed;     // W replicas of the receiving region have logged all updates of these parcels.
+  uint64_t window_bytes = 0;
+  uint64_t room_bytes = 0;  // The parcels above `received` may have this many bytes.
+  uint32_t delay_us = 0;    // the time since the parcel `received` has arrived
+  uint32_t stall_ms = 0;    // The receiver's event loop has recently been this late.
+  void fields(auto& io) {
+    io(process, received, first_open, committed, window_bytes, room_bytes, delay_us, stall_ms);
+  }
+};
 // Says whether the receiver of a stream has updates that it could not apply yet, and has queued or dropped.
 enum class Held : uint8_t {
   no,
@@ -86,7 +113,8 @@ struct Ack {
   }
 };
 // A watermark. Every update that the sender's region made in the partition with a timestamp up to `stamp` is
-// in the version vector `clock`, or has already been acknowledged by the receiver.
+// in the version vector `clock`, or has already been acknowledged by the receiver. Only programs before
+// format 16 read it, to report their lag.
 struct Marker {
   PartitionId partition{};
   crdt::Hlc stamp;
@@ -150,7 +178,13 @@ struct Holds {
 struct Shipped {
   uint64_t until_ms = 0;  // by the sender's wall clock
   BytesView partitions;   // a bit for each partition
-  void fields(auto& io) { io(until_ms, partitions); }
+  // This is the age of the sender's oldest update that the receiver's region has not acknowledged (rule 99).
+  uint64_t lag_ms = kUnknownLag;
+  static constexpr uint64_t kUnknownLag = UINT64_MAX;  // The sender is older than format 16.
+  void fields(auto& io) {
+    io(until_ms, partitions);
+    io.behind(lag_ms != kUnknownLag, lag_ms);
+  }
 };
 // Asks for a Reached as soon as the receiver's region has committed `dots` (confirmations.h).
 struct Await {
@@ -194,6 +228,10 @@ struct Probe {
   void encode(const Message& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
 ATOLL_WAN_MESSAGES(X)
 #undef X
+// Encodes the parcel with these batches, in their memory. Requires: `parcel.batches` is empty.
+Bytes encode_around(const Parcel& parcel, Bytes&& batches);
+// Visits each batch of a parcel, together with its encoding. Returns false if it meets anything else.
+bool each_batch(BytesView batches, const std::function<void(const Batch&, BytesView)>& visit);
 constexpr uint8_t number_of(MessageType type) { return static_cast<uint8_t>(type); }
 // Returns the message's type number, or 0 if the message is too malformed to have one.
 uint64_t type_of(BytesView message);

@@ -1,3 +1,4 @@
+#include "crdt/base/big_endian.h"
 #include "crdt/encoding/fields.h"
 #include "wan/core/message.h"
 
@@ -17,6 +18,32 @@ Status deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
   void encode(const Message& m, Bytes& out, crdt::DotForm dots) { crdt::encode_typed(number, m, out, dots); }
 ATOLL_WAN_MESSAGES(X)
 #undef X
+
+Bytes encode_around(const Parcel& parcel, Bytes&& batches) {
+  constexpr size_t kEmptyBinBytes = 2;
+  constexpr char kBin8 = '\xc4';  // MessagePack's bin 16 and bin 32 have the next two codes.
+  Bytes head;
+  encode(parcel, head);
+  head.resize(head.size() - kEmptyBinBytes);
+  const int width = batches.size() > UINT16_MAX ? 2 : static_cast<int>(batches.size() > UINT8_MAX);
+  head += static_cast<char>(kBin8 + width);
+  append_big_endian(head, batches.size(), 1 << width);
+  return std::move(batches.insert(0, head));
+}
+
+bool each_batch(BytesView batches, const std::function<void(const Batch&, BytesView)>& visit) {
+  Batch batch;  // The batches share the memory of its vector.
+  for (crdt::Reader reader(batches); !reader.at_end();) {
+    const BytesView rest = reader.rest();
+    batch.held.clear();
+    batch.was_wanted = false;
+    const size_t elements = reader.array();
+    if (reader.uint(255) != number_of(MessageType::batch) || !crdt::decode_typed(reader, elements, batch))
+      return false;
+    visit(batch, rest.substr(0, rest.size() - reader.rest().size()));
+  }
+  return true;
+}
 
 uint64_t type_of(BytesView message) {
   crdt::Reader reader(message);

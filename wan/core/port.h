@@ -46,6 +46,10 @@ class Port {
   virtual bool is_backed_up(NodeNumber /*node*/) const { return false; }
   // Returns a number that changes each time the node starts.
   virtual uint32_t process(NodeNumber node) const = 0;
+  // Returns a number that no other process of this node has.
+  virtual uint64_t incarnation() const = 0;
+  // Returns whether all nodes read parcels (rule 97).
+  virtual bool paces_links() const = 0;
 
   // Returns the partitions whose active coordinator is this node.
   virtual std::vector<PartitionId> coordinated() const = 0;
@@ -82,6 +86,10 @@ class Port {
   virtual bool enter(PartitionId partition, BytesView delta) = 0;
   // Returns false while the partition temporarily takes no deltas, as with a full store or during a failover.
   virtual bool may_enter(PartitionId partition) const = 0;
+  // Returns the bytes of other regions' updates that this node has admitted and not yet committed.
+  virtual size_t arriving_bytes() const { return 0; }
+  // Returns false while other regions have used up their share of this node's slow disk (rule 81).
+  virtual bool has_disk_share() const { return true; }
   // Returns whether the store has room. Deltas that only remove data may be accepted even without room.
   virtual bool has_room() const = 0;
   // Returns a timestamp above all timestamps that this node has issued or heard of.
@@ -119,6 +127,8 @@ class Port {
   // Returns the format of dot sets that every node of the cluster reads.
   virtual crdt::DotForm dot_form() const = 0;
   virtual void send(NodeNumber to, BytesView message) = 0;
+  // Puts the following messages into a new frame, so that the earlier messages can arrive without them.
+  virtual void end_frame(NodeNumber /*to*/) {}
   // Works like send(), but may use the batch's memory for the frame.
   virtual void send_huge(NodeNumber to, Bytes&& batch) { send(to, batch); }
   // Passes a message to the partition's coordinator in this region, or drops it if none is known.

@@ -41,6 +41,7 @@ void Streams::on(const AskMarker& m) {
   Sending& sending = open_sending(m.partition, port_.region_of(from_));
   sending.asked_for = std::max(sending.asked_for, m.stamp);
   sending.asked_by = from_;
+  if (fresh_.contains(m.partition)) skip_beat(now_);
   if (!port_.mark(m.partition, sending.asked_for, false)) sending.asked_for = {};
 }
 

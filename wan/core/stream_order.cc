@@ -2,6 +2,7 @@
 // docs/internals/replication.md). Without slots, a Batch names no held updates, and nothing is ordered.
 
 #include <algorithm>
+#include <forward_list>
 #include <map>
 #include <utility>
 
@@ -58,22 +59,26 @@ std::vector<uint64_t> choose_wanted(const storage::Outbox& outbox, uint64_t firs
 
 // -- sender
 
-// Returns the encoded Batch, or no bytes if the log has none of its deltas any more. A new coordinator does
-// not know which of its pending writes are committed, so it names them all.
-Bytes Streams::read_batch(PartitionId partition, const std::vector<uint64_t>& sequences, bool was_wanted) {
-  std::vector<Bytes> deltas;
-  deltas.reserve(sequences.size());
-  BytesView borrowed;
+// Appends a Batch with those updates that the log still has, if there are any, and returns their dots. A new
+// coordinator does not know which of its pending writes are committed, so the batch names them all as held.
+crdt::DotSet Streams::append_batch(PartitionId partition, const std::vector<uint64_t>& sequences,
+                                   bool was_wanted, Bytes& out) {
+  const storage::Outbox& outbox = port_.outbox(partition);
+  std::forward_list<Bytes> reread;
+  Batch batch{partition, {}, {}, was_wanted};
+  batch.deltas.reserve(sequences.size());
+  crdt::DotSet dots;
   for (const uint64_t sequence : sequences) {
-    const auto entry = port_.outbox(partition).at(sequence);
-    if (sequence == sequences.back()) borrowed = port_.borrow(partition, entry);
-    if (Bytes delta; borrowed.empty() && port_.read_or_mark_lost(partition, entry, delta))
-      deltas.push_back(std::move(delta));
+    const auto entry = outbox.at(sequence);
+    BytesView delta = port_.borrow(partition, entry);
+    if (delta.empty()) {
+      if (!port_.read_or_mark_lost(partition, entry, reread.emplace_front())) continue;
+      delta = reread.front();
+    }
+    batch.deltas.push_back(delta);
+    dots.insert(entry.dot);
   }
-  Bytes out;
-  Batch batch{partition, {deltas.begin(), deltas.end()}, {}, was_wanted};
-  if (!borrowed.empty()) batch.deltas.push_back(borrowed);
-  if (batch.deltas.empty()) return out;
+  if (batch.deltas.empty()) return dots;
   if (port_.placement().by_slots) {
     const crdt::DotSet all =
         canary("held_without_pending") ? port_.clock(partition) : port_.entered(partition);
@@ -83,7 +88,7 @@ Bytes Streams::read_batch(PartitionId partition, const std::vector<uint64_t>& se
   // Only the last delta can be large, and a growing buffer would copy it once more.
   if (const size_t last = batch.deltas.back().size(); last > kBatchBytes) out.reserve(last + 2 * kBatchBytes);
   encode(batch, out, port_.dot_form());
-  return out;
+  return dots;
 }
 
 // A failover logs pending writes again, behind the updates that follow them. Those updates may fill the
@@ -106,7 +111,8 @@ void Streams::send_wanted(PartitionId partition, Sending& sending, crdt::DotSet 
     sequences.push_back(sequence);
     bytes += outbox.at(sequence).bytes;
     if (bytes < kBatchBytes && sequence != chosen.back()) continue;
-    const Bytes batch = read_batch(partition, sequences, sequences.front() == chosen.front());
+    Bytes batch;
+    append_batch(partition, sequences, sequences.front() == chosen.front(), batch);
     if (!batch.empty()) port_.send(sending.target, batch);
     sequences.clear();
     bytes = 0;
@@ -117,16 +123,21 @@ void Streams::send_wanted(PartitionId partition, Sending& sending, crdt::DotSet 
 // -- receiver
 
 // Enters the delta unless it has seen an update of `held` that is missing here. A delta that is `waiting` in
-// backlog_ may pass the waiting deltas of other groups.
+// backlog_ may pass the waiting deltas of other groups. A parcel is admitted as a whole, so its deltas need
+// no share of their own, and `of_parcel` collects their dots.
 Backlog::Entered Streams::enter(const Key& key, BytesView delta, const crdt::DotSet& held,
-                                const Backlog::Delta* waiting) {
+                                const Backlog::Delta* waiting, crdt::DotSet* of_parcel) {
   const PartitionId partition = key.first;
   if (!port_.coordinates(partition)) return Backlog::Entered::never;  // The next coordinator gets it again.
-  if (!held.empty() && !canary("arrival_passes_context")) {
+  if (of_parcel == nullptr && !has_share()) return Backlog::Entered::not_now;
+  const bool is_ordered = !held.empty() && !canary("arrival_passes_context");
+  crdt::DotSet missing;
+  const auto head = crdt::decode_head(delta, is_ordered ? &missing : nullptr);
+  if (!head) return Backlog::Entered::behind;  // A damaged delta is dropped, and is never acknowledged.
+  if (of_parcel != nullptr) of_parcel->insert(head->dot);
+  if (is_ordered) {
     const crdt::DotSet& clock = port_.clock(partition);
-    crdt::DotSet missing;
-    const auto head = crdt::decode_head(delta, &missing);
-    if (head && !clock.covers(missing) && !clock.contains(head->dot)) {
+    if (!clock.covers(missing) && !clock.contains(head->dot)) {
       missing.intersect(held);
       missing.subtract(clock);
       missing.erase(head->dot);

@@ -5,7 +5,6 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
-#include "crdt/deltas/delta.h"
 
 namespace atolldb::wan {
 
@@ -48,7 +47,10 @@ Streams::Sending& Streams::open_sending(PartitionId partition, RegionId region) 
   if (at != sending_.end()) return at->second;
   const auto ours = [this](const Dot& dot) { return port_.region_of(dot.actor.node) == port_.region(); };
   known_.insert(partition);
-  return sending_.emplace(Key{partition, region}, Sending(ours)).first->second;
+  Sending& sending = sending_.emplace(Key{partition, region}, Sending(ours)).first->second;
+  sending.generation = ++generations_;
+  sending.created = now_.monotonic;
+  return sending;
 }
 
 std::optional<NodeNumber> Streams::choose_target(PartitionId partition, RegionId region,
@@ -86,7 +88,7 @@ void Streams::on(const Ack& m) {
   const bool opened = !std::exchange(sending.open, true);
   if (opened) {
     sending.exchange_asked = Instant{INT64_MIN / 2};
-    if (sending.mark_due) unmarked_.insert(m.partition);
+    if (sending.mark_due && !port_.paces_links()) unmarked_.insert(m.partition);
     sending.session_marked = {};  // Earlier watermarks may have been lost, so a full one is sent.
     sending.session_mark_due = marked_ != crdt::Hlc{};
     if (sending.session_mark_due) port_.mark(m.partition, marked_, false);
@@ -94,7 +96,6 @@ void Streams::on(const Ack& m) {
   if (opened || another) sending.holds.clear();
   sending.target = m.coordinator;
   sending.process = process;
-  wake({m.partition, region}, sending);
   silent_.note_answer(m.partition, region);
   if (opened)
     silent_.begin_again(m.partition);
@@ -108,26 +109,35 @@ void Streams::on(const Ack& m) {
   }
   // A new coordinator may acknowledge less than before, because its region has lost its disks, or because it
   // has just begun and lacks the latest updates. The earlier acknowledgements are then forgotten.
-  if (canary("outbox_dropped")) {
-    sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), port_.outbox(m.partition).dots());
-  } else if ((another || opened) && !m.committed.covers(sending.stream.acked())) {
+  if ((another || opened) && !m.committed.covers(sending.stream.acked()) && !canary("outbox_dropped")) {
     sending.stream.forget();
+    sending.generation = ++generations_;
     sending.complete = false;
   }
-  sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), m.committed);
-  if (const auto took = sending.sample.end(now_.monotonic, sending.stream.acked()))
-    counted_[region].convergence.add(*took);
-  if (m.held != Held::no) sending.stream.wait(now_.monotonic);
-  if (m.held == Held::much) sending.stream.slow_down();
+  note_acknowledged({m.partition, region}, sending, m.committed);
+  if (m.held != Held::no) {
+    sending.stream.wait(now_.monotonic);
+    sending.blocked = now_.monotonic;
+  }
+  if (m.held == Held::much) sending.stream.limit_window(storage::DeltaStream::kWindowBytesLeast);
   if (m.again) sending.stream.go_back();
   if (!m.wanted.empty()) send_wanted(m.partition, sending, m.wanted);
-  syncs_.note_acknowledged({m.partition, region}, sending.stream.acked());
   if (opened)
     syncs_.begin(now_.monotonic, {m.partition, region}, sending.stream,
                  of_region(port_.committed(m.partition), port_.region()));
-  have_due_.insert(m.partition);
   ask_for_exchange(m.partition, sending);
   if (!fresh_.contains(m.partition)) pump(m.partition, sending);  // Otherwise send_fresh() sends it soon.
+}
+
+void Streams::note_acknowledged(const Key& key, Sending& sending, const crdt::DotSet& dots) {
+  const storage::Outbox& outbox = port_.outbox(key.first);
+  if (canary("outbox_dropped")) sending.stream.acknowledge(now_.monotonic, outbox, outbox.dots());
+  sending.stream.acknowledge(now_.monotonic, outbox, dots);
+  if (const auto took = sending.sample.end(now_.monotonic, sending.stream.acked()))
+    counted_[key.second].convergence.add(*took);
+  syncs_.note_acknowledged(key, sending.stream.acked());
+  wake(key, sending);
+  have_due_.insert(key.first);
 }
 
 void Streams::update_regions_have(PartitionId partition) {
@@ -159,43 +169,6 @@ void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
   send(sending.target, Exchange{partition, lacks});
 }
 
-void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
-  if (!sending.open || !port_.up(sending.target)) return;
-  if (!syncs_.empty() && syncs_.holds({partition, port_.region_of(sending.target)})) return;
-  const auto& committed = port_.committed(partition);
-  const auto& outbox = port_.outbox(partition);
-  const auto may_leave = [&, withheld = port_.withheld()](const auto& entry) {
-    return committed.contains(entry.dot) && entry.at != withheld;
-  };
-  for (;;) {
-    std::vector<uint64_t> sequences;
-    sending.stream.take(now_.monotonic, outbox, kBatchBytes, may_leave, sequences);
-    if (sequences.empty()) return;
-    if (sequences != last.sequences) {
-      last.batch = read_batch(partition, sequences, false);
-      last.sequences = std::move(sequences);
-    }
-    if (last.batch.size() > kHugeBatchBytes) port_.send_huge(sending.target, std::exchange(last, {}).batch);
-    if (!last.batch.empty()) port_.send(sending.target, last.batch);
-  }
-}
-
-// Sends a watermark for this region's own updates, since other regions send watermarks for their updates.
-// Returns false if an uncommitted sync prevents that, so that the caller tries again.
-bool Streams::mark(PartitionId partition) {
-  if (!port_.coordinates(partition)) return true;
-  const auto stamp = port_.committed_stamp(partition);
-  if (!stamp) return false;
-  const crdt::DotSet clock = of_region(port_.committed(partition), port_.region());
-  for (const RegionId region : port_.regions()) {
-    const auto at = sending_.find({partition, region});
-    if (at == sending_.end() || !at->second.open || !std::exchange(at->second.mark_due, false)) continue;
-    if (clock.empty()) continue;
-    send(at->second.target, Marker{partition, *stamp, changed(clock, at->second.stream.acked())});
-  }
-  return true;
-}
-
 void Streams::hurry() {
   if (idle()) next_tick_ = std::min(next_tick_, now_.monotonic + kTickEvery);
 }
@@ -217,8 +190,7 @@ bool Streams::at_rest(PartitionId partition, RegionId region) const {
 bool Streams::tick_sending(PartitionId partition, RegionId region) {
   Sending& sending = open_sending(partition, region);
   const bool down = sending.open && !port_.up(sending.target);
-  const Instant judged_at = now_.monotonic - port_.delay(sending.target);
-  if (down || (sending.open && sending.stream.stalled(judged_at, port_.outbox(partition), kPatience))) {
+  if (down || (sending.open && check_stalled(partition, sending))) {
     if (down)
       sending.stream.begin_again();  // An outage says nothing about how long the target's replies take.
     else
@@ -232,13 +204,15 @@ bool Streams::tick_sending(PartitionId partition, RegionId region) {
     return now_.monotonic - sending.asked < kOpenEvery * 2;  // If false, no replica there is up.
   }
   offer_backlog({partition, region}, sending);
-  pump(partition, sending);
+  if (!fresh_.contains(partition) && !sending.stream.caught_up(port_.outbox(partition)))
+    pump(partition, sending);
   ask_for_exchange(partition, sending);
   return sending.stream.behind(port_.outbox(partition)) > 0;
 }
 
 void Streams::handle_committed(Now now, const News& news) {
   now_ = now;
+  uint64_t own_bytes = 0;
   for (const auto& [partition, issuer] : news) {
     if (!port_.coordinates(partition)) continue;
     for (auto at = uncovered_.lower_bound({partition, RegionId{0}});
@@ -247,25 +221,28 @@ void Streams::handle_committed(Now now, const News& news) {
     if (issuer != port_.region() && is_present(issuer)) {
       const auto at = receiving_.find({partition, issuer});
       if (at == receiving_.end()) continue;
-      if (at->second.unacked >= kAckBytes)
+      if (at->second.unacked >= kAckBytes) {
         acknowledge(partition, issuer, at->second);
-      else
-        ack_soon(at->first, at->second);
+      } else if (!std::exchange(at->second.has_commits, true)) {
+        hurry();
+        acks_.push_back(at->first);
+      }
       continue;
     }
     fresh_.insert(partition);
+    own_bytes += count_own_bytes(partition);
   }
+  own_commit_bytes_.raise(now.monotonic, own_bytes);
   enter_backlog(kRefusalsMax);
+  admit_queued();
   if (!fresh_.empty() && now.monotonic >= next_batch_) send_fresh();
 }
 
 void Streams::send_fresh() {
-  // A token bucket: kBatchesAtOnce batches may leave at once, and the average rate is one per kBatchEvery.
-  next_batch_ = std::max(next_batch_, now_.monotonic - kBatchEvery * kBatchesAtOnce) + kBatchEvery;
+  next_batch_ = next_beat();
   for (const PartitionId partition : std::exchange(fresh_, {})) {
     if (!port_.coordinates(partition)) continue;
-    unmarked_.insert(partition);
-    Encoded last;
+    if (!port_.paces_links()) unmarked_.insert(partition);
     for (const RegionId region : port_.regions()) {
       if (region == port_.region()) continue;
       Sending& sending = open_sending(partition, region);
@@ -274,13 +251,14 @@ void Streams::send_fresh() {
       sending.mark_due = true;
       sending.sample.begin(now_.monotonic, port_.self(), port_.committed(partition),
                            port_.confirmed(partition), sending.stream.acked());
-      pump(partition, sending, last);
+      pump(partition, sending);
     }
   }
 }
 
 void Streams::handle_peer_up(Now now, NodeNumber peer) {
   now_ = now;
+  if (const auto link = outbound_.find(peer); link != outbound_.end()) link->second.reset();
   for (auto& [key, sending] : sending_) {
     if (port_.region_of(peer) != key.second || !port_.coordinates(key.first)) continue;
     if (sending.open) {
@@ -306,18 +284,8 @@ void Streams::handle_tick(Now now) {
   syncs_.tick();
   if (now.monotonic >= next_look_) look();
   std::erase_if(marking_, [this](PartitionId partition) { return mark(partition); });
-  enter_backlog(SIZE_MAX);
-  const auto enters = [this](const Key& key, const Backlog::Delta& delta) {
-    return enter(key, delta.bytes, *delta.held, &delta) == Backlog::Entered::yes;
-  };
-  // While the store is full, deletions skip the queue. Only a few do per tick, as they wait for a checkpoint.
-  if (!port_.has_room())
-    backlog_.drain_removes(kRemovesATick, enters);
-  else if (!canary("arrival_blocks_other_keys"))
-    backlog_.drain_small(SIZE_MAX, enters);
-  invited_ = 0;
-  invite_again();
-  invite(dropped_.size());
+  retry_blocked();
+  admit_queued();
 }
 
 void Streams::look() {
@@ -332,10 +300,15 @@ void Streams::look() {
     else if (!at_rest(key.first, key.second))
       restless_.insert(key);
   }
+  has_outbound_news_ = true;  // A link may need a probe.
+  send_receipts(false);
   for (const Key& key : std::exchange(acks_, {})) {
     const auto at = receiving_.find(key);
-    if (at == receiving_.end() || !std::exchange(at->second.ack_due, false)) continue;
-    if (port_.coordinates(key.first)) acknowledge(key.first, key.second, at->second);
+    if (at == receiving_.end()) continue;
+    const bool is_due = std::exchange(at->second.ack_due, false);
+    const bool has_commits = std::exchange(at->second.has_commits, false);
+    if (port_.coordinates(key.first) && (is_due || (has_commits && has_untold_commits(key, at->second))))
+      acknowledge(key.first, key.second, at->second);
   }
   for (const PartitionId partition : std::exchange(have_due_, {}))
     if (port_.coordinates(partition)) update_regions_have(partition);
@@ -345,6 +318,7 @@ void Streams::look() {
 void Streams::sweep() {
   next_sweep_ = now_.monotonic + kSweepEvery;
   drop_gone();
+  choose_beat();
   tell_of_silent_regions();
   prepare_shipped();
   for (const Key& key : std::exchange(restless_, {})) wake(key, open_sending(key.first, key.second));
@@ -386,6 +360,7 @@ void Streams::drop_gone() {
     receiving_.erase(receiving_.lower_bound(first), receiving_.upper_bound(last));
     uncovered_.erase(uncovered_.lower_bound(first), uncovered_.upper_bound(last));
     session_marks_.erase(partition);
+    if (raw(partition) < counted_until_.size()) counted_until_[raw(partition)] = UINT64_MAX;
     silent_.forget(partition);
     return true;
   });
@@ -411,7 +386,6 @@ void Streams::acknowledge(PartitionId partition, RegionId region, Receiving& rec
   receiving.ack_due = false;
   receiving.unacked = 0;
   if (raw(receiving.sender) == 0) return;  // No sender is known: this node has only asked for a watermark.
-  receiving.lag.advance(committed);
   const bool waits = receiving.dropped || backlog_.holds({partition, region});
   Held held = std::exchange(receiving.arriving, false) ? Held::some : Held::no;
   if (waits) held = backlog_.takes_more() ? Held::some : Held::much;
@@ -419,59 +393,15 @@ void Streams::acknowledge(PartitionId partition, RegionId region, Receiving& rec
   const bool changes = receiving.reads_changes && !receiving.told.empty();
   send(receiving.sender, Ack{partition, port_.self(), changes ? changed(all, receiving.told) : all, again,
                              held, changes, take_wanted({partition, region}, receiving)});
-  if (receiving.reads_changes) receiving.told = std::move(all);
+  receiving.told = std::move(all);
 }
 
-bool Streams::misses(PartitionId partition, const Receiving& receiving) const {
-  return receiving.missing && !port_.committed(partition).contains(*receiving.missing);
-}
-
-void Streams::enter_backlog(size_t refusals) {
-  backlog_.drain(refusals, [this](const Key& key, const Backlog::Delta& delta) {
-    return enter(key, delta.bytes, *delta.held, &delta);
-  });
-}
-
-// Asks senders to resend dropped updates once backlog_ has room, so that they need not wait for a timeout.
-// Only a few are asked at a time, or they would fill backlog_ again at once. Checks at most `looks` streams.
-void Streams::invite(size_t looks) {
-  for (size_t left = std::min(looks, dropped_.size()); left > 0 && invited_ < kInvitedMax; --left) {
-    const Key key = dropped_.front();
-    dropped_.pop_front();
-    const auto at = receiving_.find(key);
-    if (at == receiving_.end()) continue;
-    const bool ours = port_.coordinates(key.first);  // If not, the sender turns to the new coordinator.
-    // A blocked partition may keep backlog_ full for long. Unblocked partitions bypass it, and need not wait.
-    if (ours && !backlog_.takes_more() && !port_.may_enter(key.first)) {
-      dropped_.push_back(key);
-      continue;
-    }
-    at->second.dropped = false;
-    if (!ours) continue;
-    at->second.invitations = 0;
-    ++invited_;
-    invite(key, at->second);
-  }
-}
-
-void Streams::invite(const Key& key, Receiving& receiving) {
-  receiving.invited = true;
-  receiving.invited_at = now_.monotonic;
-  ++receiving.invitations;
-  missing_.insert(key);
-  acknowledge(key.first, key.second, receiving, true);
-}
-
-// Repeats requests to resend, since a request or the resent updates may be lost while newer updates arrive.
-void Streams::invite_again() {
-  std::erase_if(missing_, [this](const Key& key) {
-    const auto at = receiving_.find(key);
-    if (at == receiving_.end() || at->second.dropped) return true;
-    if (!port_.coordinates(key.first) || !misses(key.first, at->second)) return true;
-    if (now_.monotonic - at->second.invited_at < kInviteEvery + port_.delay(at->second.sender)) return false;
-    if (at->second.invitations == kInvitationsMax) return true;
-    invite(key, at->second);
-    return false;
+// Receipts do not name the updates that came by a sync or a relay, or that have waited in backlog_.
+bool Streams::has_untold_commits(const Key& key, const Receiving& receiving) const {
+  return std::ranges::any_of(port_.committed(key.first).entries(), [&](const crdt::DotSet::Entry& entry) {
+    if (port_.region_of(entry.actor.node) != key.second) return false;
+    const crdt::DotSet::Entry* told = receiving.told.find(entry.actor);
+    return told == nullptr || *told != entry;
   });
 }
 
@@ -486,52 +416,45 @@ void Streams::on(const Open& m) {
   acknowledge(m.partition, port_.region_of(from_), receiving);
 }
 
+// Relayed batches, wanted updates and the batches of older programs arrive outside parcels.
 void Streams::on(const Batch& m) {
-  if (relay_elsewhere(m.partition)) return;
-  const Key key{m.partition, port_.region_of(from_)};
-  Receiving& receiving = open_receiving(m.partition, from_);
-  ack_soon(key, receiving);
+  if (!relay_elsewhere(m.partition)) receive(from_, m, nullptr);
+}
+
+// Returns whether all updates of the batch have entered. If a parcel has brought them, `of_parcel` gets their
+// dots.
+bool Streams::receive(NodeNumber from, const Batch& batch, crdt::DotSet* of_parcel) {
+  const Key key{batch.partition, port_.region_of(from)};
+  Receiving& receiving = open_receiving(batch.partition, from);
   receiving.heard = now_.monotonic;
-  for (const BytesView delta : m.deltas) receiving.unacked += delta.size();
   if (std::exchange(receiving.invited, false) && invited_ > 0) --invited_;
-  if (m.was_wanted) {
+  if (batch.was_wanted) {
     receiving.wanted.clear();
     receiving.want_at = now_.monotonic;
   }
+  const auto try_enter = [&](BytesView delta) { return enter(key, delta, batch.held, nullptr, of_parcel); };
   std::vector<BytesView> unready;
   std::shared_ptr<const crdt::DotSet> held;
-  for (const BytesView delta : m.deltas) {
-    const Backlog::Entered entered =
-        backlog_.holds(key) ? Backlog::Entered::not_now : enter(key, delta, m.held);
-    if (entered == Backlog::Entered::behind) unready.push_back(delta);
+  for (const BytesView delta : batch.deltas) {
+    const Backlog::Entered entered = backlog_.holds(key) ? Backlog::Entered::not_now : try_enter(delta);
+    if (entered == Backlog::Entered::behind || entered == Backlog::Entered::never) unready.push_back(delta);
     if (entered != Backlog::Entered::not_now) continue;
-    const auto decoded = crdt::decode_outline(delta, 0);
-    if (!decoded) continue;
-    if (!held) held = std::make_shared<const crdt::DotSet>(m.held);
-    const Placement placement = port_.placement();
-    const uint64_t group =
-        siphash24(placement.seed, placement.stored_group_of(decoded->key).bytes()) + decoded->key.database();
-    if (backlog_.add(key, {decoded->dot(), Bytes(delta), crdt::only_removes(*decoded), group, held}))
-      continue;
-    if (!misses(m.partition, receiving)) receiving.missing = decoded->dot();
-    if (!std::exchange(receiving.dropped, true)) dropped_.push_back(key);
-    break;
+    if (!held) held = std::make_shared<const crdt::DotSet>(batch.held);
+    if (!park(key, receiving, delta, held)) break;
   }
   // Retries the blocked deltas. If a sync brought an update before its delta, that delta can come after
   // deltas that depend on it.
   for (size_t before = 0; before != unready.size();) {
     before = unready.size();
-    std::erase_if(unready,
-                  [&](BytesView delta) { return enter(key, delta, m.held) == Backlog::Entered::yes; });
+    std::erase_if(unready, [&](BytesView delta) { return try_enter(delta) == Backlog::Entered::yes; });
+  }
+  const bool has_entered = !held && unready.empty();
+  if (of_parcel == nullptr || !has_entered) {
+    for (const BytesView delta : batch.deltas) receiving.unacked += delta.size();
+    ack_soon(key, receiving);
   }
   invite(kInvitedMax);
-}
-
-void Streams::on(const Marker& m) {
-  if (relay_elsewhere(m.partition)) return;
-  Receiving& receiving = open_receiving(m.partition, from_);
-  receiving.lag.add(m.stamp, m.clock);
-  receiving.lag.advance(port_.committed(m.partition));
+  return has_entered;
 }
 
 void Streams::on(const Exchange& m) {
@@ -540,45 +463,6 @@ void Streams::on(const Exchange& m) {
   // Updates that are here but uncommitted, because replicas are down or an election runs, need no sync.
   if (!m.lacks.empty() && port_.clock(m.partition).covers(m.lacks)) return confirm_departed(m);
   port_.pull(m.partition, from_, m.lacks);
-}
-
-Streams::Lag Streams::lag(RegionId region) const {
-  Lag lag = counted_.contains(region) ? counted_.at(region) : Lag();
-  lag.backlog_syncs = syncs_.completed(region);
-  for (const PartitionId partition : port_.coordinated()) {
-    ++lag.partitions;
-    if (const auto received = receiving_.find({partition, region}); received != receiving_.end())
-      lag.behind_ms = std::max(lag.behind_ms, received->second.lag.behind_ms());
-    const auto at = sending_.find({partition, region});
-    crdt::DotSet ours = of_region(port_.committed(partition), port_.region());
-    // Until the region answers, only updates that all regions have confirmed count as delivered. The backlog
-    // is not used for this count, because it may have dropped updates.
-    if (at == sending_.end() || !at->second.open) ours = crdt::minus(ours, port_.confirmed(partition));
-    if (at == sending_.end()) {
-      lag.dots += ours.size();
-      continue;
-    }
-    if (at->second.open && port_.up(at->second.target)) ++lag.partitions_open;
-    lag.dots += crdt::minus(ours, at->second.stream.acked()).size();
-  }
-  return lag;
-}
-
-Streams::Alone Streams::alone() const {
-  Alone out;
-  if (port_.regions().size() < 2) return out;
-  for (const PartitionId partition : port_.coordinated()) {
-    crdt::DotSet ours =
-        crdt::minus(of_region(port_.committed(partition), port_.region()), port_.confirmed(partition));
-    for (const RegionId region : port_.regions())
-      if (const auto at = sending_.find({partition, region}); at != sending_.end())
-        ours = crdt::minus(ours, at->second.stream.acked());
-    if (ours.empty()) continue;
-    out.dots += ours.size();
-    const auto oldest = port_.first_stamp(partition, ours);
-    if (oldest && (!out.oldest || *oldest < *out.oldest)) out.oldest = oldest;
-  }
-  return out;
 }
 
 }  // namespace atolldb::wan

@@ -1,21 +1,22 @@
 #pragma once
-// Streams deltas from coordinator to coordinator, with one stream for each partition and pair of regions.
+// Streams deltas from coordinator to coordinator. Each partition has a position in its replication backlog
+// for each other region, and all partitions of two nodes share one paced link (paced_streams.cc).
 //
 //   sender (coordinates p in A)                 receiver (coordinates p in B)
 //   Open(p)                          ------>
 //                                    <------    Ack(p, the updates of A that W replicas of B have)
-//   Batch(p, committed deltas)       ------>    B logs them like writes, and shows them once committed
-//                                    <------    Ack(p, ...)           sent periodically
-//                                    <------    Ack(p, ..., held)     B has queued the deltas; keep waiting
+//   Parcel(n, a Batch for each p)    ------>    B logs the deltas like writes, and shows them once committed
+//                                    <------    Receipt(numbers, window)
+//                                    <------    Ack(p, ...)           B has committed what no Receipt names
+//                                    <------    Ack(p, ..., held)     p is blocked at B; keep waiting
 //                                    <------    Ack(p, ..., again)    B dropped deltas; resend them now
 //                                    <------    Ack(p, ..., wanted)   B lacks predecessors; send them first
-//   Marker(p, stamp, clock of A)     ------>    B learns up to which timestamp it has all updates of A
 //   SessionMarker(p, stamp, clock)   ------>    B learns whether it has all that sessions have seen in A
 //   SameMarkers(stamps, partitions)  ------>    one SessionMarker for many idle partitions
 //                                    <------    AskMarker(p, stamp)   a session waits for a watermark
 //   Inventory(p, clock, regions)     ------>    B learns which updates of unreachable regions A has
 //
-// Acknowledgements are version vectors, so a new coordinator on either side reopens the stream and continues
+// An Ack is a version vector, so a new coordinator on either side reopens the stream and continues
 // from what the other side reports. A message that reaches the wrong node of a region is relayed inside that
 // region, once. If updates have left the backlog, the sender asks for a complete anti-entropy sync. The
 // sender also asks for a sync in place of a backlog of overwrites (backlog_syncs.h). No state here is
@@ -27,6 +28,7 @@
 #include <algorithm>
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <vector>
@@ -35,9 +37,11 @@
 #include "wan/core/backlog.h"
 #include "wan/core/backlog_syncs.h"
 #include "wan/core/convergence.h"
-#include "wan/core/lag_marks.h"
+#include "wan/core/inbound_links.h"
 #include "wan/core/message.h"
+#include "wan/core/outbound_link.h"
 #include "wan/core/port.h"
+#include "wan/core/recent.h"
 #include "wan/core/shipments.h"
 #include "wan/core/silent_regions.h"
 
@@ -46,12 +50,8 @@ namespace atolldb::wan {
 class Streams final : private MessageHandler {
  public:
   static constexpr Duration kTickEvery = Duration::millis(20);
-  // Committed updates are sent at once if at most kBatchesAtOnce batches were sent recently. Otherwise they
-  // wait for the next batch. Under load, many updates thus share one frame, and one fsync at the receiver.
-  static constexpr int kBatchesAtOnce = 8;
-  static constexpr Duration kBatchEvery = Duration::micros(625);
-  static constexpr Duration kLookEvery = Duration::millis(100);    // Acks are sent this often,
-  static constexpr size_t kAckBytes = 32u << 10;                   // or after this many received bytes.
+  static constexpr Duration kLookEvery = Duration::millis(100);  // Receipts and Acks are sent this often.
+  static constexpr size_t kAckBytes = 32u << 10;  // This much outside parcels gets an Ack sooner.
   static constexpr Duration kSweepEvery = Duration::millis(1000);  // the period of the timer for sweep()
   static constexpr uint32_t kSweepsToAll = 32;  // After this many sweeps, all streams are checked.
   static constexpr Duration kOpenEvery = Duration::millis(1000);
@@ -68,7 +68,7 @@ class Streams final : private MessageHandler {
   static constexpr Duration kInviteEvery = Duration::seconds(1);  // between requests to resend an update
   static constexpr uint32_t kInvitationsMax = 8;
 
-  explicit Streams(Port& port) : port_(port), syncs_(port) {}
+  explicit Streams(Port& port) : port_(port), syncs_(port), inbound_(port) {}
 
   Status handle_message(Now now, NodeNumber from, BytesView message);
   // Names the partitions that have committed updates, each with the region that made the updates. This
@@ -89,6 +89,10 @@ class Streams final : private MessageHandler {
   // Reports that Port::regions() has changed.
   void handle_regions(Now now);
   void handle_tick(Now now);
+  // Sends the committed updates without waiting for the beat, because a client waits for another region.
+  void skip_beat(Now now);
+  // Sends the parcels and receipts that the events since the last call have made due.
+  void flush(Now now);
   Instant next_deadline() const {
     Instant next = idle() ? next_sweep_ : next_tick_;
     if (next_session_marks_ < sessions_until_) next = std::min(next, next_session_marks_);
@@ -101,7 +105,7 @@ class Streams final : private MessageHandler {
     uint64_t partitions_open = 0;  // this node's outgoing streams that the other region has answered
     uint64_t partitions = 0;
     uint64_t dots = 0;  // updates that are committed here, and that the other region has not acknowledged
-    // The newest watermark received, minus the newest watermark whose updates are all committed here.
+    // This region lags this far behind the other region, as the senders there have reported (rule 99).
     uint64_t behind_ms = 0;
     uint64_t unacknowledged_ms = 0;  // the age of the oldest update of `dots`
     uint64_t round_trip_ms = 0;      // the longest round trip to the region's nodes, or 0 if it is unknown
@@ -141,7 +145,12 @@ class Streams final : private MessageHandler {
   struct Sending {
     explicit Sending(std::function<bool(const Dot&)> concerns) : stream(std::move(concerns)) {}
     storage::DeltaStream stream;
-    bool awake = false;  // The stream is in awake_.
+    // This changes whenever the stream forgets its acknowledgements, so that earlier parcels stop counting.
+    uint64_t generation = 0;
+    NodeNumber queued_for{};  // The partition awaits its turn on the link to this node, unless this is 0.
+    Instant created;
+    Instant blocked{INT64_MIN / 2};  // The receiver last said at this time that it holds updates back.
+    bool awake = false;              // The stream is in awake_.
     bool open = false;
     bool complete = false;  // At the last check, the other region had acknowledged all committed updates.
     bool mark_due = true;   // An update was committed here that no watermark covers yet.
@@ -159,8 +168,10 @@ class Streams final : private MessageHandler {
   };
   struct Receiving {
     NodeNumber sender{};
-    bool ack_due = false;   // The stream is in acks_.
-    size_t unacked = 0;     // bytes that came since the last acknowledgement
+    bool ack_due = false;  // The stream is in acks_, and gets an Ack.
+    bool has_commits =
+        false;              // The stream is in acks_, and gets an Ack unless receipts have said everything.
+    size_t unacked = 0;     // bytes that came outside parcels since the last Ack
     bool arriving = false;  // A large frame of the sender is arriving, and may hold this stream's updates.
     bool reads_changes = false;  // The sender's Open has said that it accepts partial Acks.
     crdt::DotSet told;           // the updates acknowledged since the sender's last Open
@@ -172,7 +183,6 @@ class Streams final : private MessageHandler {
     crdt::DotSet wanted;  // deltas that were refused since the stream last started, and their predecessors
     Instant want_at{INT64_MIN / 2};  // No earlier Ack names `wanted`.
     Instant heard{INT64_MIN / 2};    // The last Open or Batch arrived at this time.
-    LagMarks lag;
     // The oldest and the newest session watermark whose updates are not all committed here yet. The oldest is
     // kept so that some watermark is eventually reached, however fast newer watermarks arrive.
     std::optional<SessionMark> oldest, newest;
@@ -187,7 +197,8 @@ class Streams final : private MessageHandler {
   void on(const Open& m) override;
   void on(const Batch& m) override;
   void on(const Ack& m) override;
-  void on(const Marker& m) override;
+  void on(const Parcel& m) override;
+  void on(const Receipt& m) override;
   void on(const Exchange& m) override;
   void on(const Unsent& m) override;
   void on(const AskMarker& m) override;
@@ -218,23 +229,14 @@ class Streams final : private MessageHandler {
   void wake(const Key& key, Sending& sending);
   bool idle() const {
     return awake_.empty() && acks_.empty() && have_due_.empty() && marking_.empty() && dropped_.empty() &&
-           missing_.empty() && backlog_.empty() && !syncs_.is_surveying();
+           missing_.empty() && backlog_.empty() && !syncs_.is_surveying() && busy_links_.empty() &&
+           inbound_.is_idle();
   }
   void hurry();
   bool at_rest(PartitionId partition, RegionId region) const;
   void open(PartitionId partition, RegionId region, Sending& sending);
-  // A partition's streams to different regions are usually at the same position, and share one encoded batch.
-  struct Encoded {
-    std::vector<uint64_t> sequences;
-    Bytes batch;
-  };
   void send_fresh();
-  void pump(PartitionId partition, Sending& sending, Encoded& last);
-  void pump(PartitionId partition, Sending& sending) {
-    Encoded none;
-    pump(partition, sending, none);
-  }
-  bool mark(PartitionId partition);
+  void note_acknowledged(const Key& key, Sending& sending, const crdt::DotSet& dots);
   void mark_for_sessions();
   void look_if_covered(const Key& key);
   void tell_of_silent_regions();
@@ -246,27 +248,91 @@ class Streams final : private MessageHandler {
   bool is_present(RegionId region) const;
   bool offer_departed(PartitionId partition, Sending& sending);
   void confirm_departed(const Exchange& offer);
-  std::optional<uint64_t> shipped_until_ms(PartitionId partition, RegionId region) const;
-  void prepare_shipped();
   void update_regions_have(PartitionId partition);
   void ack_soon(const Key& key, Receiving& receiving);
   void acknowledge(PartitionId partition, RegionId region, Receiving& receiving, bool again = false);
+  bool has_untold_commits(const Key& key, const Receiving& receiving) const;
+  bool receive(NodeNumber from, const Batch& batch, crdt::DotSet* of_parcel);
+
+  // -- The paced links (paced_streams.cc)
+  struct Filling {
+    Bytes batches;
+    std::vector<OutboundLink::Part> parts;
+    bool is_urgent = false;
+  };
+  struct SharedBatch {
+    std::vector<uint64_t> sequences;
+    Bytes bytes;
+    crdt::DotSet dots;
+  };
+  using SharedBatches = std::map<std::pair<PartitionId, uint64_t>, SharedBatch>;
+  Instant next_beat() const;
+  void choose_beat();
+  uint64_t count_own_bytes(PartitionId partition);
+  bool may_send(PartitionId partition, const Sending& sending) const;
+  void pump(PartitionId partition, Sending& sending);
+  void take_updates(PartitionId partition, Sending& sending, size_t bytes_max,
+                    std::optional<uint64_t> window);
+  void send_parcels(NodeNumber to, OutboundLink& link, SharedBatches& shared);
+  void send_large(NodeNumber to, Bytes&& message);
+  void take_turn(NodeNumber to, OutboundLink& link, size_t bytes_max, Filling& filling,
+                 SharedBatches& shared);
+  crdt::DotSet append_shared_batch(PartitionId partition, Bytes& out, SharedBatches& shared);
+  bool check_stalled(PartitionId partition, Sending& sending);
+  bool has_share() const;
+  // A full disk admits parcels, because their deletes may make room.
+  bool admits_parcels() const { return has_share() && (port_.has_disk_share() || !port_.has_room()); }
+  void admit_queued();
+  void admit(const InboundLinks::Id& id, BytesView batches);
+  void send_receipts(bool only_urgent);
+
+  // -- Receivers before format 16 (older_peers.cc)
+  void send_unpaced(PartitionId partition, Sending& sending);
+  bool mark(PartitionId partition);
+
+  // -- Reports on lag (stream_lag.cc)
+  struct ReportedLag {
+    uint64_t ms = 0;
+    Instant heard;
+  };
+  std::optional<uint64_t> shipped_until_ms(PartitionId partition, RegionId region) const;
+  uint64_t lag_ms(const Key& key, std::optional<uint64_t> until_ms) const;
+  uint64_t behind_ms(RegionId region) const;
+  Limit limit_of(RegionId region) const;
+  void prepare_shipped();
+
+  // -- Partitions that take no updates for a while (blocked_streams.cc)
+  bool park(const Key& key, Receiving& receiving, BytesView delta,
+            const std::shared_ptr<const crdt::DotSet>& held);
   void enter_backlog(size_t refusals);
+  void retry_blocked();
   void invite(size_t looks);
   void invite(const Key& key, Receiving& receiving);
   void invite_again();
   bool misses(PartitionId partition, const Receiving& receiving) const;
 
   // -- The order of updates (stream_order.cc)
-  Bytes read_batch(PartitionId partition, const std::vector<uint64_t>& sequences, bool was_wanted);
+  crdt::DotSet append_batch(PartitionId partition, const std::vector<uint64_t>& sequences, bool was_wanted,
+                            Bytes& out);
   void send_wanted(PartitionId partition, Sending& sending, crdt::DotSet wanted);
   Backlog::Entered enter(const Key& key, BytesView delta, const crdt::DotSet& held,
-                         const Backlog::Delta* waiting = nullptr);
+                         const Backlog::Delta* waiting = nullptr, crdt::DotSet* of_parcel = nullptr);
   void want(const Key& key, const crdt::DotSet& dots);
   crdt::DotSet take_wanted(const Key& key, Receiving& receiving);
 
   Port& port_;
   BacklogSyncs syncs_;
+  InboundLinks inbound_;
+  std::map<NodeNumber, OutboundLink> outbound_;
+  std::set<NodeNumber> busy_links_;                            // These outbound links are not idle.
+  bool has_inbound_news_ = false, has_outbound_news_ = false;  // flush() has work to do.
+  Instant flush_due_ = Instant::never();  // A later call of flush() shows that the event loop is late.
+  Recent stall_ms_, own_commit_bytes_, remote_commit_bytes_;
+  std::vector<uint64_t> counted_until_;  // by partition: the backlog's end at the last count_own_bytes()
+  std::vector<uint64_t> sequences_;      // take_updates() puts its result here.
+  int64_t beat_ms_ = 1;
+  uint64_t generations_ = 0;
+  std::map<NodeNumber, ReportedLag> reported_lags_;
   Now now_;
   NodeNumber from_{};  // the sender of the message that is being handled
   BytesView message_;
@@ -284,7 +350,7 @@ class Streams final : private MessageHandler {
   crdt::Hlc marked_;                // the timestamp of the latest round of session watermarks
   Instant sessions_until_{INT64_MIN / 2}, next_session_marks_{INT64_MIN / 2};
   std::map<PartitionId, SessionMark> session_marks_;  // the last session watermark of each partition
-  Backlog backlog_;                                   // received updates that cannot be applied yet
+  Backlog backlog_;                                   // admitted updates of blocked partitions
   std::deque<Key> dropped_;  // streams that dropped updates, queued until backlog_ has room for a resend
   size_t invited_ = 0;       // streams asked to resend since the last tick, which have sent nothing yet
   std::set<Key> missing_;    // streams asked to resend, whose dropped updates may not have arrived yet

@@ -1,10 +1,14 @@
 #pragma once
 // Sums up the sizes of the updates from other regions that a coordinator has admitted and not yet committed.
 // This region's own writes use the same links and replicas, and queue behind those updates. Only a limited
-// amount may therefore be in flight while a region catches up.
+// amount may therefore be in flight while a region catches up (rule 97 of docs/internals/replication.md).
+//
+// A partition is stuck while one of these updates is overdue, for example because its replicas are down or
+// full. Stuck partitions share a sum of their own, so that they cannot block the other partitions.
 
 #include <cstdint>
 #include <map>
+#include <optional>
 
 #include "crdt/base/ensure.h"
 #include "crdt/base/ids.h"
@@ -14,44 +18,53 @@ namespace atolldb::region {
 
 class Arrivals {
  public:
-  static constexpr size_t kBytesMax = 128u << 10;  // per node; the last update may exceed the limit
-  // An update stops counting after this time, or replicas that are down or full would block all partitions.
-  static constexpr Duration kPatience = Duration::seconds(2);
+  static constexpr size_t kStuckBytesMax = 128U << 10;  // per node; the last update may exceed the limit
+  static constexpr Duration kPatience = Duration::seconds(2);  // An overdue update stops counting.
 
-  // `all` is the sum over the node's partitions, and outlives this object.
-  explicit Arrivals(size_t& all) : all_(all) {}
+  // `flowing` and `stuck` are the sums over the node's partitions, and outlive this object.
+  Arrivals(size_t& flowing, size_t& stuck) : flowing_(flowing), stuck_(stuck) {}
   ~Arrivals() {
-    for (const auto& [dot, one] : of_dot_) all_ -= one.bytes;
+    for (const auto& [dot, one] : of_dot_) *one.sum -= one.bytes;
   }
   Arrivals(const Arrivals&) = delete;
   Arrivals& operator=(const Arrivals&) = delete;
 
+  bool takes_more() const { return !overdue_ || stuck_ < kStuckBytesMax; }
   void add(Instant now, const Dot& dot, size_t bytes) {
-    if (of_dot_.emplace(dot, One{now, bytes}).second) all_ += bytes;
+    size_t& sum = overdue_ ? stuck_ : flowing_;
+    if (of_dot_.emplace(dot, One{now, bytes, &sum}).second) sum += bytes;
   }
   void committed(const Dot& dot) {
+    if (overdue_ == dot) overdue_.reset();
     const auto at = of_dot_.empty() ? of_dot_.end() : of_dot_.find(dot);
     if (at != of_dot_.end()) erase(at);
   }
   // Stops counting updates that are overdue, or that a sync has committed without a call of committed().
   template <typename IsUncommitted>
   void look(Instant now, const IsUncommitted& is_uncommitted) {
-    for (auto at = of_dot_.begin(); at != of_dot_.end();)
-      at = now - at->second.since < kPatience && is_uncommitted(at->first) ? std::next(at) : erase(at);
+    if (overdue_ && !is_uncommitted(*overdue_)) overdue_.reset();
+    for (auto at = of_dot_.begin(); at != of_dot_.end();) {
+      const bool waits = is_uncommitted(at->first), is_late = now - at->second.since >= kPatience;
+      if (waits && is_late) overdue_ = at->first;
+      at = waits && !is_late ? std::next(at) : erase(at);
+    }
   }
 
  private:
   struct One {
     Instant since;
     size_t bytes = 0;
+    size_t* sum = nullptr;
   };
   using OfDot = std::map<Dot, One>;
   OfDot::iterator erase(OfDot::iterator at) {
-    ensure(all_ >= at->second.bytes, "the node's sum has the bytes of each partition");
-    all_ -= at->second.bytes;
+    ensure(*at->second.sum >= at->second.bytes, "the node's sum has the bytes of each partition");
+    *at->second.sum -= at->second.bytes;
     return of_dot_.erase(at);
   }
-  size_t& all_;
+  size_t& flowing_;
+  size_t& stuck_;
+  std::optional<Dot> overdue_;
   OfDot of_dot_;
 };
 

@@ -50,6 +50,7 @@ struct Coordinator::Handlers {
 void Coordinator::Handlers::read_frontier() const {
   self.replicator_.lane().release();
   const Term& term = self.term_;
+  term.work.effects.for_streams().awaited = true;
   crdt::DotSet dots = term.partition.data().clock();
   for (const auto& [dot, pending] : term.partition.conditional.pending()) dots.insert(dot);
   if (canary("frontier_of_committed")) dots = term.partition.commits.committed();

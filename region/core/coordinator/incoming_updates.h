@@ -18,14 +18,17 @@ namespace atolldb::region {
 class IncomingUpdates {
  public:
   IncomingUpdates(Term& term, Committer& committer, KeyWaits& waits)
-      : term_(term), committer_(committer), waits_(waits), arrivals_(term.work.load.arriving_bytes) {}
+      : term_(term),
+        committer_(committer),
+        waits_(waits),
+        arrivals_(term.work.load.arriving_bytes, term.work.load.stuck_arriving_bytes) {}
 
   // Timestamps, logs and replicates the update. Returns false if the update has to be offered again later.
   bool enter(const Entry& entry);
   // Returns whether updates of other regions may be offered now. This region's own updates are exempt from
   // the limit, because the updates that have already arrived may need them in order to commit.
   bool takes_arrivals() const {
-    return term_.work.load.arriving_bytes < Arrivals::kBytesMax && term_.may_enter() &&
+    return arrivals_.takes_more() && term_.may_enter() &&
            term_.work.disk_shares.allows_stream(term_.node, term_.quorum.members());
   }
   // Returns whether the last enter() found its key locked or partly merged, so that a retry will soon work.

@@ -39,14 +39,18 @@ bool DiskShares::has_credit(const NodeState& node, Use use) const {
          !canary("background_starves");
 }
 
-bool DiskShares::allows_stream(const NodeState& node, const Members& members) const {
+bool DiskShares::own_disk_allows_stream(const NodeState& node) const {
   if (canary("stream_has_no_share")) return !node.store.throttles();
+  return !node.store.pressure().is_behind || canary("stream_fills_disk") || has_credit(node, Use::stream);
+}
+
+bool DiskShares::allows_stream(const NodeState& node, const Members& members) const {
+  if (canary("stream_has_no_share")) return own_disk_allows_stream(node);
   const auto is_behind = [](const Peer& peer) {
     return peer.disk_is_behind && !canary("stream_fills_follower");
   };
-  const bool is_scarce = (node.store.pressure().is_behind && !canary("stream_fills_disk")) ||
-                         (node.peers.is_any_disk_slow() && needs_slow_peer(node, members, is_behind));
-  return !is_scarce || has_credit(node, Use::stream);
+  const bool is_scarce = node.peers.is_any_disk_slow() && needs_slow_peer(node, members, is_behind);
+  return is_scarce ? has_credit(node, Use::stream) : own_disk_allows_stream(node);
 }
 
 bool DiskShares::allows_sync(const NodeState& node, Use use) const {

@@ -22,6 +22,7 @@ class DiskShares {
 
   // Returns whether an update of another region may enter a partition that has these replicas.
   bool allows_stream(const NodeState& node, const Members& members) const;
+  bool own_disk_allows_stream(const NodeState& node) const;
   bool allows_sync(const NodeState& node, Use use) const;
   void spend(const NodeState& node, Use use, size_t bytes);
 

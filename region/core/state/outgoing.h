@@ -52,6 +52,10 @@ class Outgoing {
   // A sign of life: a frame goes out, if only its header.
   void beat(NodeNumber to) { frame_for(to); }
   void send_encoded(NodeNumber to, BytesView message) { frame_for(to).append(message); }
+  // Puts the following messages into a new frame. Requires: such a message follows.
+  void end_frame(NodeNumber to) {
+    if (frame_for(to).size() > head_bytes_) begin_next(frames_[raw(to)]);
+  }
   // Works like send_encoded(), but needs no further memory if the message has some spare capacity.
   void send_huge(NodeNumber to, Bytes&& message) {
     Bytes& frame = frame_for(to);

@@ -64,8 +64,10 @@ Cause cause_of(uint64_t type) {
     case wan::MessageType::unsent:
       return Cause::open;
     case wan::MessageType::batch:
+    case wan::MessageType::parcel:
       return Cause::batch;
     case wan::MessageType::ack:
+    case wan::MessageType::receipt:
       return Cause::acknowledge;
     case wan::MessageType::marker:
     case wan::MessageType::ask_marker:
@@ -94,7 +96,8 @@ bool brings_data(uint64_t type) {
          type == static_cast<uint64_t>(region::MessageType::stream_append) ||
          type == static_cast<uint64_t>(region::MessageType::late) ||
          type == static_cast<uint64_t>(region::MessageType::chunk) ||
-         type == static_cast<uint64_t>(wan::MessageType::batch);
+         type == static_cast<uint64_t>(wan::MessageType::batch) ||
+         type == static_cast<uint64_t>(wan::MessageType::parcel);
 }
 }  // namespace
 

@@ -1,0 +1,218 @@
+#include "tests/sim/paced_runs.h"
+
+#include <algorithm>
+#include <list>
+#include <vector>
+
+#include "tests/region/frames.h"
+#include "tests/sim/replica_stage.h"
+#include "wan/core/message.h"
+
+namespace atolldb::sim {
+
+namespace {
+constexpr Duration kPacedStep = Duration::millis(100);
+
+// Two regions, with a checker for starving partitions. The checker writes a probe to each watched partition
+// of the first region twice a second, and measures how long the probes take to reach the second region.
+class PacedStage : public Stage {
+ public:
+  PacedStage(uint64_t seed, uint32_t nodes, int64_t one_way_ms)
+      : Stage(apart(seed, nodes, one_way_ms)), far(nodes) {
+    world.network().on_send = [this](Instant, uint32_t from, uint32_t to, BytesView frame) {
+      if (from >= far || to < far || !testing::has(frame, wan::MessageType::batch)) return;
+      sent_bytes += frame.size();
+      ++sent_frames;
+    };
+  }
+
+  Bytes key_in(uint32_t partition) {
+    for (;;)
+      if (Bytes key = std::to_string(++keys_);
+          raw(world.topology().placement.partition_of_key(Key(key))) == partition)
+        return key;
+  }
+  void write(
+      uint32_t machine, const Bytes& key, size_t bytes, OnResponse&& done = [](const region::Response*) {}) {
+    world.request(machine, ReplicaStage::request(region::Op::set, key, Bytes(bytes, 'v')), std::move(done));
+  }
+  void write_endlessly(uint32_t machine, const Bytes& key, size_t bytes) {
+    write(machine, key, bytes, [=, this](const region::Response* reply) {
+      if (reply != nullptr) write_endlessly(machine, key, bytes);
+    });
+  }
+  bool has_arrived(const Bytes& key) {
+    return !nlohmann::json::parse(world.ask(far, region::Op::inspect, key)).value("value", "").empty();
+  }
+  nlohmann::json link_of(uint32_t machine) { return status(machine)["regions"].front(); }
+
+  // Runs for `time`, and watches the partitions from `first` on.
+  void expect_no_starving(
+      uint32_t first, Duration time, Duration lag_max, const std::function<void()>& each_step = [] {}) {
+    std::list<std::pair<Instant, Bytes>> probes;
+    for (int64_t step = 0; kPacedStep * step < time; ++step) {
+      for (uint32_t partition = first; partition < kPartitions && step % 5 == 0; ++partition)
+        write(0, probes.emplace_back(world.now(), key_in(partition)).second, 1);
+      world.run_for(kPacedStep);
+      each_step();
+      probes.remove_if([this](const auto& probe) { return has_arrived(probe.second); });
+      expect(probes.empty() || world.now() - probes.front().first <= lag_max, "a partition starves");
+    }
+  }
+
+  static constexpr uint32_t kPartitions = 4;
+  const uint32_t far;  // This is the first machine of the second region.
+  uint64_t sent_bytes = 0, sent_frames = 0;
+
+ private:
+  static WorldOptions apart(uint64_t seed, uint32_t nodes, int64_t one_way_ms) {
+    WorldOptions out = Stage::options(seed, 2, nodes);
+    out.partitions = kPartitions;
+    out.disk.memtable_bytes = out.disk.log_segment_bytes = 64U << 20;
+    out.network.distance_us = {{0, one_way_ms * 1'000}, {one_way_ms * 1'000, 0}};
+    return out;
+  }
+
+  uint64_t keys_ = 0;
+};
+
+int64_t distance_ms_of(uint64_t seed) { return 5 + static_cast<int64_t>(Prng(seed).below(70)); }
+}  // namespace
+
+// The clients have far more than 128 KiB in each commit. In half of the seeds, the receiver has no clients.
+void busy_regions_starve_no_partition(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed));
+  const uint64_t busy = 1 + s.dice.below(PacedStage::kPartitions);
+  for (uint32_t machine = 0; machine < 2; ++machine) {
+    s.world.set_sync_time(machine, Duration::millis(150));
+    for (int client = 0; client < 50 && machine <= seed % 2; ++client)
+      s.write_endlessly(machine, s.key_in(static_cast<uint32_t>(s.dice.below(busy))), 16'000);
+  }
+  s.expect_no_starving(0, Duration::seconds(8), Duration::seconds(3));
+}
+
+// One partition has a backlog that the link needs half a minute for.
+void slow_link_queues_little(uint64_t seed) {
+  const int64_t one_way_ms = distance_ms_of(seed);
+  PacedStage s(seed, 1, one_way_ms);
+  const uint64_t rate = 30'000 + s.dice.below(200'000);
+  s.world.slow_down(0, 1, rate);
+  for (int i = 0; i < 1'500; ++i) s.write(0, s.key_in(0), rate / 50);
+  s.world.run_for(Duration::seconds(3));
+  s.sent_bytes = 0;
+  s.expect_no_starving(1, Duration::seconds(20), Duration::seconds(1), [&] {
+    expect(s.world.network().backlog(s.world.now(), 0, 1) < Duration::millis(300 + 2 * one_way_ms),
+           "the link queues much more than a round trip");
+  });
+  expect(s.sent_bytes > rate * 18, "the link is not kept busy");
+  const auto behind_ms = s.link_of(1)["behind_ms"].get<uint64_t>();
+  expect(behind_ms >= 21'000 && behind_ms <= 23'500, "the receiver does not know its lag");
+  expect(s.wait([&] { return s.world.converged(); }), "the backlog does not arrive");
+  s.world.run_for(Duration::seconds(2));
+  expect(s.link_of(1)["behind_ms"] == 0, "a lag is reported after its end");
+}
+
+// The receiver commits about 128 KiB a second, so parcels wait for longer than a stream's timeout.
+void slow_receiver_bounds_its_queue(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed));
+  s.world.set_sync_time(1, Duration::millis(900));
+  std::vector<Bytes> keys;
+  for (uint32_t i = 0; i < 500; ++i) {
+    s.write(0, keys.emplace_back(s.key_in(i < 400 ? i % 3 : 3)), 10'000);
+    s.world.run_for(Duration::millis(20));
+  }
+  s.world.run_for(Duration::seconds(6));
+  const auto has_arrived = [&](const Bytes& key) { return s.has_arrived(key); };
+  const auto admitted = static_cast<uint64_t>(std::ranges::count_if(keys, has_arrived));
+  expect(std::all_of(keys.begin(), keys.begin() + 50, has_arrived), "new parcels pass the waiting ones");
+  expect(s.link_of(0)["streams_stalled"] == 0, "updates that wait at the receiver are sent again");
+  expect(s.sent_bytes < admitted * 10'200 + 1'600'000, "the sender exceeds its grant");
+}
+
+// The second region's replicas get no update of partition 0, so that partition commits nothing there.
+void blocked_partition_leaves_window(uint64_t seed) {
+  PacedStage s(seed, 3, distance_ms_of(seed));
+  s.set(0, s.key_in(0), "first");
+  s.world.run_for(Duration::seconds(1));
+  s.world.network().loses = [&](uint32_t from, uint32_t to, BytesView frame) {
+    return from >= s.far && to >= s.far && frame.find("vvvvvvvv") != BytesView::npos;
+  };
+  for (int i = 0; i < 200; ++i) {
+    s.write(0, s.key_in(0), 40'000);
+    s.world.run_for(Duration::millis(20));
+  }
+  s.expect_no_starving(1, Duration::seconds(6), Duration::seconds(4));
+  expect(s.sent_bytes < 5'500'000, "a blocked partition fills the receiver's memory");
+  s.world.network().loses = {};
+  expect(s.wait([&] { return s.world.converged(); }), "the blocked partition does not catch up");
+}
+
+void receipt_names_only_commits(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed));
+  s.world.network().loses = [](uint32_t, uint32_t, BytesView frame) {
+    return frame.find("withheld") != BytesView::npos;
+  };
+  for (uint32_t partition = 0; partition < 3; ++partition) {
+    s.set(0, s.key_in(partition), partition == 1 ? "withheld" : "delivered");
+    s.world.run_for(Duration::millis(21));
+  }
+  s.world.run_for(Duration::seconds(1));
+  expect(s.link_of(0)["lag_entries"] == 1, "a lost parcel counts as committed");
+  s.world.set_sync_time(1, Duration::seconds(5));
+  s.set(0, s.key_in(3), "unsynced");
+  s.world.run_for(Duration::seconds(1));
+  expect(s.link_of(0)["lag_entries"] == 2, "an uncommitted parcel counts as committed");
+}
+
+// The restarted sender uses the same numbers again, and then gets the receipts of its earlier process.
+void receipt_outlives_its_sender(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed));
+  std::vector<Bytes> receipts;
+  s.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
+    if (from == 1 && testing::has(frame, wan::MessageType::receipt)) receipts.emplace_back(frame);
+    return frame.find("withheld") != BytesView::npos;
+  };
+  for (int i = 0; i < 10; ++i) {
+    s.set(0, "key", "delivered");
+    s.world.run_for(Duration::millis(300));
+  }
+  const std::vector<Bytes> earlier = receipts;
+  s.world.kill(0, false);
+  s.world.start(0);
+  s.world.run_for(Duration::seconds(6));
+  s.set(0, "key", "withheld");
+  for (const Bytes& frame : earlier) s.send(1, 0, frame);
+  s.world.run_for(Duration::seconds(1));
+  expect(s.link_of(0)["lag_entries"] == 1, "a receipt counts for another process");
+}
+
+void lost_receipt_is_asked_for(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed));
+  s.world.network().loses = [](uint32_t, uint32_t, BytesView frame) {
+    return testing::has(frame, wan::MessageType::receipt);
+  };
+  s.write(0, s.key_in(0), 100'000);
+  s.world.run_for(Duration::millis(500));
+  s.world.network().loses = {};
+  s.expect_no_starving(0, Duration::seconds(3), Duration::seconds(2));
+  expect(s.sent_bytes < 150'000, "a lost receipt causes a resend");
+}
+
+void updates_leave_on_beat(uint64_t seed) {
+  PacedStage s(seed, 1, 40);
+  for (uint32_t i = 0; i < 500; ++i) {
+    s.write(0, s.key_in(i % PacedStage::kPartitions), 10);
+    s.world.run_for(Duration::millis(2));
+  }
+  expect(s.sent_frames >= 45 && s.sent_frames <= 55, "the updates do not leave every 20 ms");
+  for (int i = 0; i < 10; ++i) {
+    s.set(0, "key", "This write takes the beat.");
+    region::Request write = ReplicaStage::request(region::Op::set, "key", "awaited");
+    write.regions = 2;
+    const Instant began = s.world.now();
+    s.call(0, std::move(write));
+    expect(s.world.now() - began < Duration::millis(88), "a waiting client waits for the beat");
+  }
+}
+
+}  // namespace atolldb::sim

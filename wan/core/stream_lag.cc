@@ -1,0 +1,200 @@
+// Reports how far the regions lag behind each other (rule 99 of docs/internals/replication.md). Only a sender
+// knows its oldest unacknowledged update, so the sender measures the lag and tells the receiving region.
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "wan/core/streams.h"
+
+namespace atolldb::wan {
+
+namespace {
+constexpr size_t kExtendedMax = 4u << 20;  // Larger frames get no Shipped: appending would copy them.
+constexpr uint64_t kLimitedLagMs = 1'000;  // A shorter lag needs no explanation.
+constexpr Duration kSlowCommit = Duration::millis(500);
+
+// Returns the timestamp of the oldest update of `dots`, which is the lowest dot of one of their actors.
+// Returns nothing unless the backlog has all those dots within a stream's window from the sequence number
+// `first`.
+std::optional<crdt::Hlc> read_oldest_stamp(const Port& port, PartitionId partition, const crdt::DotSet& dots,
+                                           uint64_t first) {
+  std::set<Dot> lowest;
+  for (const crdt::DotSet::Entry& entry : dots.entries()) {
+    crdt::DotSet of_actor;
+    of_actor.append(crdt::DotSet::Entry(entry));
+    of_actor.each([&](const Dot& dot) {
+      lowest.insert(dot);
+      return false;
+    });
+  }
+  const storage::Outbox& outbox = port.outbox(partition);
+  const uint64_t last = std::min(outbox.end(), first + storage::DeltaStream::kWindowEntries);
+  crdt::Hlc oldest{UINT64_MAX};
+  for (uint64_t sequence = first; sequence < last && !lowest.empty(); ++sequence) {
+    const storage::Outbox::Entry entry = outbox.at(sequence);
+    if (lowest.erase(entry.dot) == 0) continue;
+    const std::optional<crdt::Hlc> stamp = port.read_stamp(partition, entry);
+    if (!stamp) return std::nullopt;
+    oldest = std::min(oldest, *stamp);
+  }
+  return lowest.empty() ? std::optional(oldest) : std::nullopt;
+}
+}  // namespace
+
+// Returns a time such that `region` has acknowledged all earlier writes of this region, or nothing. Updates
+// that are uncommitted here count too, because an earlier coordinator may have acknowledged them to clients.
+std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
+  const uint64_t now_ms = port_.agreed_time_ms(now_);
+  const bool is_idle =
+      at_rest(partition, region) && port_.committed(partition).covers(port_.entered(partition));
+  if (is_idle || canary("unsent_writes_are_safe")) return now_ms;
+  const auto at = sending_.find({partition, region});
+  crdt::DotSet lacks =
+      crdt::minus(of_region(port_.entered(partition), port_.region()), port_.confirmed(partition));
+  if (at != sending_.end()) lacks.subtract(at->second.stream.acked());
+  if (lacks.empty()) return now_ms;
+  const storage::Outbox& outbox = port_.outbox(partition);
+  const uint64_t first =
+      at == sending_.end() ? outbox.begin() : outbox.end() - at->second.stream.behind(outbox);
+  const auto oldest = canary("estimated_time_is_safe") ? port_.first_stamp(partition, lacks)
+                                                       : read_oldest_stamp(port_, partition, lacks, first);
+  return oldest ? std::optional(std::min(oldest->wall_ms(), now_ms)) : std::nullopt;
+}
+
+// Returns the age of the stream's oldest unacknowledged update. `until_ms` is the result of
+// shipped_until_ms().
+uint64_t Streams::lag_ms(const Key& key, std::optional<uint64_t> until_ms) const {
+  // A new coordinator does not know what the region has until the region has had time to answer.
+  const auto at = sending_.find(key);
+  if (at == sending_.end() || (!at->second.open && now_.monotonic - at->second.created < kPatience)) return 0;
+  const uint64_t now_ms = port_.agreed_time_ms(now_);
+  if (!until_ms) {
+    crdt::DotSet lacks = of_region(port_.committed(key.first), port_.region());
+    lacks.subtract(port_.confirmed(key.first));
+    lacks.subtract(at->second.stream.acked());
+    if (const auto oldest = port_.first_stamp(key.first, lacks)) until_ms = oldest->wall_ms();
+  }
+  return now_ms - std::min(now_ms, until_ms.value_or(now_ms));
+}
+
+void Streams::prepare_shipped() {
+  if (port_.regions().size() < 2) return;
+  const std::vector<PartitionId> coordinated = port_.coordinated();
+  for (const RegionId region : port_.regions()) {
+    if (region == port_.region()) continue;
+    Bytes partitions;
+    uint64_t until_ms = port_.agreed_time_ms(now_), longest_ms = 0;
+    for (const PartitionId partition : coordinated) {
+      const auto ms = shipped_until_ms(partition, region);
+      longest_ms = std::max(longest_ms, lag_ms({partition, region}, ms));
+      if (!ms || !port_.leads_surely(partition)) continue;
+      Shipments::add(partitions, partition);
+      until_ms = std::min(until_ms, *ms);
+    }
+    Bytes& message = shipped_[region];
+    message.clear();
+    counted_[region].unacknowledged_ms = longest_ms;
+    encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms}, message);
+  }
+}
+
+void Streams::append_shipped(NodeNumber to, Bytes& frame) {
+  const RegionId region = port_.region_of(to);
+  if (region == port_.region() || frame.size() > kExtendedMax) return;
+  if (shipped_to_.size() <= raw(to)) shipped_to_.resize(size_t{raw(to)} + 1);
+  if (std::exchange(shipped_to_[raw(to)], sweeps_) != sweeps_) frame += shipped_[region];
+}
+
+void Streams::on(const Shipped& m) {
+  shipments_.note(port_.region_of(from_), m);
+  const uint64_t now_ms = port_.agreed_time_ms(now_);
+  // An older program reports only a time, which it has determined up to one sweep earlier.
+  const uint64_t since_ms = now_ms - std::min<uint64_t>(now_ms, m.until_ms + kSweepEvery.as_millis());
+  reported_lags_[from_] = {m.lag_ms == Shipped::kUnknownLag ? since_ms : m.lag_ms, now_.monotonic};
+}
+
+// A report grows older while the next report waits behind a large frame, or while its whole region is silent.
+// The report of a node that has failed earlier does not count, because other nodes have taken over.
+uint64_t Streams::behind_ms(RegionId region) const {
+  Instant last_heard{INT64_MIN / 2};
+  bool is_any_up = false;
+  for (const auto& [node, report] : reported_lags_) {
+    if (port_.region_of(node) != region) continue;
+    last_heard = std::max(last_heard, report.heard);
+    is_any_up = is_any_up || port_.up(node);
+  }
+  uint64_t longest_ms = 0;
+  for (const auto& [node, report] : reported_lags_) {
+    if (port_.region_of(node) != region) continue;
+    if (!port_.up(node) && (is_any_up || last_heard - report.heard > kPatience)) continue;
+    const bool is_overdue = !is_any_up || port_.delay(node) > Duration{};
+    const auto age_ms =
+        static_cast<uint64_t>(std::max<int64_t>(0, (now_.monotonic - report.heard).as_millis()));
+    longest_ms = std::max(longest_ms, report.ms + (is_overdue ? age_ms : 0));
+  }
+  return longest_ms;
+}
+
+// A receiver also sends Acks with `held` while a large frame arrives, so a backed-up link is checked first.
+Streams::Limit Streams::limit_of(RegionId region) const {
+  bool is_link_busy = false;
+  for (const NodeNumber node : busy_links_) {
+    if (port_.region_of(node) != region) continue;
+    if (port_.is_backed_up(node)) return Limit::link;
+    if (outbound_.at(node).waits_for_receiver(now_.monotonic - kSlowCommit)) return Limit::receiver;
+    is_link_busy = is_link_busy || outbound_.at(node).waits_for_link();
+  }
+  if (is_link_busy) return Limit::link;
+  const bool is_blocked = std::ranges::any_of(sending_, [&](const auto& stream) {
+    return stream.first.second == region && now_.monotonic - stream.second.blocked < kSweepEvery * 2;
+  });
+  return is_blocked ? Limit::receiver : Limit::none;
+}
+
+Streams::Lag Streams::lag(RegionId region) const {
+  Lag lag = counted_.contains(region) ? counted_.at(region) : Lag();
+  lag.backlog_syncs = syncs_.completed(region);
+  lag.behind_ms = behind_ms(region);
+  if (lag.unacknowledged_ms >= kLimitedLagMs) lag.limit = limit_of(region);
+  for (const auto& [node, link] : outbound_)
+    if (port_.region_of(node) == region && port_.up(node) && link.round_trip() > Duration{})
+      lag.round_trip_ms =
+          std::max<uint64_t>(lag.round_trip_ms, std::max<int64_t>(1, link.round_trip().as_millis()));
+  for (const PartitionId partition : port_.coordinated()) {
+    ++lag.partitions;
+    const auto at = sending_.find({partition, region});
+    crdt::DotSet ours = of_region(port_.committed(partition), port_.region());
+    // Until the region answers, only updates that all regions have confirmed count as delivered. The backlog
+    // is not used for this count, because it may have dropped updates.
+    if (at == sending_.end() || !at->second.open) ours = crdt::minus(ours, port_.confirmed(partition));
+    if (at == sending_.end()) {
+      lag.dots += ours.size();
+      continue;
+    }
+    if (at->second.open && port_.up(at->second.target)) ++lag.partitions_open;
+    lag.dots += crdt::minus(ours, at->second.stream.acked()).size();
+  }
+  if (lag.dots == 0) lag.unacknowledged_ms = 0;
+  return lag;
+}
+
+Streams::Alone Streams::alone() const {
+  Alone out;
+  if (port_.regions().size() < 2) return out;
+  for (const PartitionId partition : port_.coordinated()) {
+    crdt::DotSet ours =
+        crdt::minus(of_region(port_.committed(partition), port_.region()), port_.confirmed(partition));
+    for (const RegionId region : port_.regions())
+      if (const auto at = sending_.find({partition, region}); at != sending_.end())
+        ours = crdt::minus(ours, at->second.stream.acked());
+    if (ours.empty()) continue;
+    out.dots += ours.size();
+    const auto oldest = port_.first_stamp(partition, ours);
+    if (oldest && (!out.oldest || *oldest < *out.oldest)) out.oldest = oldest;
+  }
+  return out;
+}
+
+}  // namespace atolldb::wan
