@@ -5,6 +5,7 @@
 #include <iostream>
 
 #include "tests/command_line.h"
+#include "tests/sim/commit_runs.h"
 #include "tests/sim/failover_runs.h"
 #include "tests/sim/report.h"
 #include "tests/sim/shrink.h"
@@ -99,9 +100,13 @@ int simulate(const Call& call, const Scenario& scenario, Seeds seeds) {
 }
 
 int repeat_failover(const Call& call, Seeds seeds) {
-  const bool is_wait = call.failover.starts_with("wait: ");
-  const std::string name = is_wait ? call.failover : "failover: " + call.failover;
-  if (std::ranges::count(is_wait ? wait_runs() : failover_runs(), name) == 0) {
+  auto names = failover_runs;
+  auto run_named = run_failover;
+  if (call.failover.starts_with("wait: ")) std::tie(names, run_named) = std::pair(&wait_runs, &run_wait);
+  if (call.failover.starts_with("commit: "))
+    std::tie(names, run_named) = std::pair(&commit_runs, &run_commit);
+  const std::string name = run_named == run_failover ? "failover: " + call.failover : call.failover;
+  if (std::ranges::count(names(), name) == 0) {
     std::cerr << "atoll-sim: found --failover " << call.failover
               << ", expected the name of a run, such as pipelines\n";
     return 2;
@@ -109,7 +114,7 @@ int repeat_failover(const Call& call, Seeds seeds) {
   if (call.trace) Stage::trace_to = &std::cout;
   uint64_t runs = 0, violations = 0;
   for (; runs <= seeds.last - seeds.next && !(call.until_failure && violations > 0); ++runs)
-    if (const auto wrong = (is_wait ? run_wait : run_failover)(name, seeds.next + runs)) {
+    if (const auto wrong = run_named(name, seeds.next + runs)) {
       std::cout << "VIOLATION seed " << seeds.next + runs << "\n  " << *wrong << "\n" << std::flush;
       ++violations;
     }
@@ -133,7 +138,7 @@ int main(int argc, char** argv) {
           "Clusters, loads and faults to draw from; without it, each seed draws its own")
       .called("FILE");
   app.add("--failover", call.failover,
-          "Repeat this scripted failover, such as pipelines or 'wait: destroyed', instead of a scenario")
+          "Repeat this scripted run, such as pipelines, 'wait: destroyed' or 'commit: paced, slow link'")
       .called("NAME")
       .excludes(minutes);
   app.add("--until-failure", call.until_failure, "End at the first violation");
