@@ -13,7 +13,7 @@ namespace atolldb::wan {
 namespace {
 constexpr size_t kExtendedMax = 4u << 20;  // Larger frames get no Shipped: appending would copy them.
 constexpr uint64_t kLimitedLagMs = 1'000;  // A shorter lag needs no explanation.
-constexpr Duration kSlowCommit = Duration::millis(500);
+constexpr Duration kSlowCommit = Duration::millis(500), kReportLagEvery = Duration::millis(300);
 
 // Returns the timestamp of the oldest update of `dots`, which is the lowest dot of one of their actors.
 // Returns nothing unless the backlog has all those dots within a stream's window from the sequence number
@@ -82,22 +82,41 @@ uint64_t Streams::lag_ms(const Key& key, std::optional<uint64_t> until_ms) const
 void Streams::prepare_shipped() {
   if (port_.regions().size() < 2) return;
   const std::vector<PartitionId> coordinated = port_.coordinated();
-  for (const RegionId region : port_.regions()) {
-    if (region == port_.region()) continue;
-    Bytes partitions;
-    uint64_t until_ms = port_.agreed_time_ms(now_), longest_ms = 0;
-    for (const PartitionId partition : coordinated) {
-      const auto ms = shipped_until_ms(partition, region);
-      longest_ms = std::max(longest_ms, lag_ms({partition, region}, ms));
-      if (!ms || !port_.leads_surely(partition)) continue;
-      Shipments::add(partitions, partition);
-      until_ms = std::min(until_ms, *ms);
-    }
-    Bytes& message = shipped_[region];
-    message.clear();
-    counted_[region].unacknowledged_ms = longest_ms;
-    encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms}, message);
+  for (const RegionId region : port_.regions())
+    if (region != port_.region()) prepare_shipped(region, coordinated);
+}
+
+// A lag can fall by many seconds within one second, so a lagging region does not wait for the next sweep.
+void Streams::report_changing_lag() {
+  if (lagging_.empty() || now_.monotonic < next_lag_report_) return;
+  next_lag_report_ = now_.monotonic + kReportLagEvery;
+  for (const RegionId region : std::exchange(lagging_, {})) {
+    const auto listens = [&](const auto& report) {
+      return port_.region_of(report.first) == region && port_.up(report.first) &&
+             !port_.is_backed_up(report.first);
+    };
+    if (!is_present(region) || std::ranges::none_of(reported_lags_, listens)) continue;
+    prepare_shipped(region, port_.coordinated());
+    for (const auto& report : reported_lags_)
+      if (listens(report)) port_.send(report.first, shipped_[region]);
   }
+}
+
+void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& coordinated) {
+  Bytes partitions;
+  uint64_t until_ms = port_.agreed_time_ms(now_), longest_ms = 0;
+  for (const PartitionId partition : coordinated) {
+    const auto ms = shipped_until_ms(partition, region);
+    longest_ms = std::max(longest_ms, lag_ms({partition, region}, ms));
+    if (!ms || !port_.leads_surely(partition)) continue;
+    Shipments::add(partitions, partition);
+    until_ms = std::min(until_ms, *ms);
+  }
+  Bytes& message = shipped_[region];
+  message.clear();
+  counted_[region].unacknowledged_ms = longest_ms;
+  encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms}, message);
+  if (longest_ms >= kLimitedLagMs) lagging_.insert(region);
 }
 
 void Streams::append_shipped(NodeNumber to, Bytes& frame) {
@@ -129,7 +148,7 @@ uint64_t Streams::behind_ms(RegionId region) const {
   for (const auto& [node, report] : reported_lags_) {
     if (port_.region_of(node) != region) continue;
     if (!port_.up(node) && (is_any_up || last_heard - report.heard > kPatience)) continue;
-    const bool is_overdue = !is_any_up || port_.delay(node) > Duration{};
+    const bool is_overdue = !is_any_up || port_.delay(node) >= kSweepEvery;
     const auto age_ms =
         static_cast<uint64_t>(std::max<int64_t>(0, (now_.monotonic - report.heard).as_millis()));
     longest_ms = std::max(longest_ms, report.ms + (is_overdue ? age_ms : 0));

@@ -301,6 +301,7 @@ void Streams::look() {
       restless_.insert(key);
   }
   has_outbound_news_ = true;  // A link may need a probe.
+  report_changing_lag();
   send_receipts(false);
   for (const Key& key : std::exchange(acks_, {})) {
     const auto at = receiving_.find(key);

@@ -230,7 +230,7 @@ class Streams final : private MessageHandler {
   bool idle() const {
     return awake_.empty() && acks_.empty() && have_due_.empty() && marking_.empty() && dropped_.empty() &&
            missing_.empty() && backlog_.empty() && !syncs_.is_surveying() && busy_links_.empty() &&
-           inbound_.is_idle();
+           inbound_.is_idle() && lagging_.empty();
   }
   void hurry();
   bool at_rest(PartitionId partition, RegionId region) const;
@@ -300,6 +300,8 @@ class Streams final : private MessageHandler {
   uint64_t behind_ms(RegionId region) const;
   Limit limit_of(RegionId region) const;
   void prepare_shipped();
+  void prepare_shipped(RegionId region, const std::vector<PartitionId>& coordinated);
+  void report_changing_lag();
 
   // -- Partitions that take no updates for a while (blocked_streams.cc)
   bool park(const Key& key, Receiving& receiving, BytesView delta,
@@ -333,10 +335,11 @@ class Streams final : private MessageHandler {
   int64_t beat_ms_ = 1;
   uint64_t generations_ = 0;
   std::map<NodeNumber, ReportedLag> reported_lags_;
+  std::set<RegionId> lagging_;  // These regions get further reports between the sweeps.
   Now now_;
   NodeNumber from_{};  // the sender of the message that is being handled
   BytesView message_;
-  Instant next_tick_, next_look_, next_batch_, next_sweep_;
+  Instant next_tick_, next_look_, next_batch_, next_sweep_, next_lag_report_;
   uint32_t sweeps_ = 0;
   std::set<PartitionId> fresh_;  // partitions with committed updates of this region that are not sent yet
   std::vector<Key> awake_;       // streams with work under way
@@ -358,7 +361,7 @@ class Streams final : private MessageHandler {
   std::set<Key> uncovered_;  // streams with session watermarks whose updates are not all committed here
   SilentRegions silent_;
   Shipments shipments_;
-  std::map<RegionId, Bytes> shipped_;  // the encoded Shipped for each region, as of the last sweep()
+  std::map<RegionId, Bytes> shipped_;  // the encoded Shipped for each region, as of the last report
   std::vector<uint32_t> shipped_to_;   // by node number: sweeps_ when the node last got a Shipped
   std::map<Key, Sending> sending_;
   std::map<RegionId, Lag>
