@@ -129,6 +129,15 @@ bool is_as_found(const Replica& replica, const DotSet& seen, const Dot& dot) {
   return has_only_earlier_unseen(replica.clock(), seen, dot) || canary("pending_items_miss_arrival");
 }
 
+// An update that adds no item adds no type to its key. Lists and TTLs are exceptions, because they decide
+// which of the stored items are visible.
+bool may_hide_values(const Replica& replica, const PlainUpdate& update) {
+  if (update.seen.covers(replica.clock()) || canary("arriving_items_hide_type")) return false;
+  const auto adds_item = [](const PlainPart& part) { return !part.live.empty() && !part.before.digest; };
+  return replica.dated() || update.parts.front().name.tag == RowTag::item ||
+         std::ranges::any_of(update.parts, adds_item);
+}
+
 }  // namespace
 
 // Describes or merges the plain parts of one key. Requires: the replica is quiet, and covers `seen`.
@@ -305,6 +314,18 @@ bool PlainItems::try_apply(Replica& replica, BytesView update, const FoundItems&
   if (!key.find_rows(read.parts, {Reader(found.encoded).bin(), found.is_own})) return false;
   key.merge(replica, read.parts, read.head.dot);
   return true;
+}
+
+ItemsArrival PlainItems::try_apply_arrival(Replica& replica, BytesView update, size_t parts_max) {
+  PlainUpdate read;
+  if (!replica.is_quiet() || !read_plain_update(update, read) || read.parts.size() > parts_max ||
+      !replica.clock().covers(read.seen))
+    return ItemsArrival::not_plain;
+  OfKey key(replica, read.head.key, read.parts.front().name.tag, read.seen);
+  if (!key.find_rows(read.parts, {})) return ItemsArrival::not_plain;
+  const bool may_hide = may_hide_values(replica, read);
+  key.merge(replica, read.parts, read.head.dot);
+  return may_hide ? ItemsArrival::merged_unchecked : ItemsArrival::merged;
 }
 
 void PlainItems::apply(Replica& replica, const Delta& delta, BytesView encoded, const FoundItems& found) {

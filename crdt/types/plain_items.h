@@ -17,6 +17,13 @@ struct FoundItems {
   bool is_own = false;     // This replica is that coordinator.
 };
 
+enum class ItemsArrival : uint8_t {
+  not_plain,  // Nothing has changed, and the update has to take the general path.
+  merged,     // The update has caused no conflict.
+  // No item has siblings, but the key may now hold several types, or several versions of a list.
+  merged_unchecked,
+};
+
 class PlainItems {
  public:
   // A key with more parts takes the general path.
@@ -33,6 +40,9 @@ class PlainItems {
   // Merges an update that passes check(), if the key is still as the coordinator has found it. The update
   // then causes no conflict. Otherwise, returns false and changes nothing.
   static bool try_apply(Replica& replica, BytesView update, const FoundItems& found);
+  // Merges an update of another region that passes check(), has at most `parts_max` parts, and has seen all
+  // values that it meets. Requires: the version vector lacks the update.
+  static ItemsArrival try_apply_arrival(Replica& replica, BytesView update, size_t parts_max);
   // Works like Replica::apply(), and takes the fast path for each key that allows it. `encoded` may be empty.
   static void apply(Replica& replica, const Delta& delta, BytesView encoded, const FoundItems& found);
 

@@ -6,7 +6,7 @@ world_dep = declare_dependency(link_with: world_lib, dependencies: [sim_dep])
 region_tests = {
   'parts of one node': ['inbox', 'move_pace', 'moves', 'node_disk', 'outgoing', 'site_rules', 'suspicion', 'upkeep', 'versions'],
   'cluster in one thread': ['any_request', 'cluster', 'cluster_reports', 'comparisons', 'databases', 'entered_deltas', 'exchanges', 'forms', 'keys', 'large_reads', 'long_keys', 'members', 'read_keys', 'seen_tokens', 'staged_chunks'],
-  'maps and siblings in one thread': ['conflict_index', 'expiry', 'journal', 'journalled', 'maps'],
+  'maps and siblings in one thread': ['conflict_index', 'expiry', 'journal', 'journalled', 'maps', 'plain_arrivals'],
   'verdicts in one thread': ['conditional_writes', 'key_waits', 'outcomes', 'verdict', 'verdict_codec', 'verdict_logs', 'verdict_takeovers', 'verdicts'],
   'requests on their way': ['forward_window', 'forwarding', 'hot_keys', 'known_coordinators', 'parked_requests', 'unsure_writes'],
   'progress and takeovers in one thread': ['acceptor', 'coordinators', 'disk_watch', 'epochs', 'few_up', 'file_vote', 'fitness', 'half_broken', 'key_unsettled', 'leaving', 'node_streams', 'pending_answers', 'progress', 'progress_order', 'progress_reports', 'reach', 'quorum', 'receipts', 'settling', 'signs_of_life', 'streams_gather', 'streams_room', 'takeover', 'unsettled_watch'],

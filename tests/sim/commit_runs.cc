@@ -6,6 +6,7 @@
 #include "region/core/state/script_turns.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_list.h"
+#include "tests/sim/arrival_runs.h"
 #include "tests/sim/disk_share_runs.h"
 #include "tests/sim/lane_runs.h"
 #include "tests/sim/node_stream_runs.h"
@@ -494,6 +495,9 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: deposed coordinator", deposed_coordinator_lacks_updates},
       {"commit: pending field", [](uint64_t seed) { pending_write_meets_arrival(seed, region::Op::hset); }},
       {"commit: pending string", [](uint64_t seed) { pending_write_meets_arrival(seed, region::Op::set); }},
+      {"commit: arrival, fast path", arrival_takes_fast_path},
+      {"commit: arrival, sibling", arrival_meets_sibling},
+      {"commit: arrival, other type", arrival_meets_other_type},
       {"commit: deposed writer", deposed_coordinator_writes},
       {"commit: deposed restorer", deposed_coordinator_restores},
       {"commit: lost put-back", [](uint64_t seed) { restoring_coordinator_dies(seed, false); }},

@@ -170,6 +170,24 @@ std::optional<PlainPlace> place_of_committed(const Replica& replica, const Plain
   return read_place(replica, delta.key, &seen);
 }
 
+std::optional<ArrivalPlace> place_of_arrival(const Replica& replica, const PlainDelta& delta,
+                                             const std::optional<FoundRow>& found) {
+  Reader reader(delta.context);
+  const DotSet seen = read_any_form(reader);
+  const DotSet& clock = replica.clock();
+  const KeyPlace key = replica.placement().place(delta.key);
+  if (!reader.done() || !replica.is_quiet() || !clock.covers(seen) || key.partition != replica.partition())
+    return std::nullopt;
+  const DotSet::Entry* earlier = clock.find(delta.dot.actor);
+  const bool is_in_step = (earlier != nullptr ? earlier->base : 0) + 1 == delta.dot.counter &&
+                          has_only_earlier_unseen(clock, seen, delta.dot);
+  if (found && is_in_step && may_skip_read(replica, key, delta, *found))
+    return ArrivalPlace{{key, key_prefix(key, delta.key), found->digest}, true};
+  auto place = read_place(replica, delta.key, canary("arriving_set_drops_sibling") ? nullptr : &seen);
+  if (!place) return std::nullopt;
+  return ArrivalPlace{std::move(*place), is_in_step};
+}
+
 PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot, uint64_t until_ms) {
   if (until_ms != kNever) replica.read_time().note_dated();
   if (until_ms < at.until_ms && deadlines_are_indexed()) replica.rows().note_deadline(at.prefix, until_ms);

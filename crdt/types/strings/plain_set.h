@@ -69,6 +69,18 @@ struct FoundRow {
 std::optional<PlainPlace> place_of_committed(const Replica& replica, const PlainDelta& delta,
                                              const std::optional<FoundRow>& found);
 
+// Where a SET of another region writes.
+struct ArrivalPlace {
+  PlainPlace place;
+  // The replica has exactly the SET's context and the earlier updates of the SET's actor. All replicas of
+  // which this is true have the same row, so the coordinator may name the row to its followers.
+  bool is_in_step = false;
+};
+// Returns nothing unless the SET replaces all that its key holds. `found` is the row that the receiving
+// coordinator has named. Requires: the version vector lacks the SET.
+std::optional<ArrivalPlace> place_of_arrival(const Replica& replica, const PlainDelta& delta,
+                                             const std::optional<FoundRow>& found);
+
 // Merges the update, and returns its row unstored. Requires: the replica is unchanged since plain_place().
 PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot, uint64_t until_ms);
 

@@ -14,8 +14,8 @@ struct Update {
   KeyView key;  // If the update has several keys, this is the first.
   Dot dot;
   Entry entry;  // The log and the other replicas get this encoding.
-  // This is the same update in decoded form: a general delta, or the input of the fast path of SET or INCR.
-  std::variant<const crdt::Delta*, PlainSet*, crdt::counters::PlainAdd*> effect;
+  // This is the same update in decoded form: a general delta, or the input of a fast path.
+  std::variant<const crdt::Delta*, PlainSet*, crdt::counters::PlainAdd*, const PlainArrival*> effect;
   // This is false for an update that no client can see, such as the removal of expired values.
   bool ends_watches = true;
   SetHints hints = {};

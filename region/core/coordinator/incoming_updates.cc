@@ -15,17 +15,26 @@ Merged IncomingUpdates::commit(Update&& update) {
   return merged;
 }
 
-// Merges an increment on the fast path. Returns false, and changes nothing, if it needs the general path.
-// Only the general path checks whether a transaction is using the key.
-bool IncomingUpdates::try_plain_add(const Entry& entry) {
-  if (!waits_.empty() || waits_.locks().holds_any() || entry.epoch == kLoneEpoch) return false;
+// Merges an increment, a SET or plain items without decoding the update. Returns Merged::not_ready if the
+// update needs the general path, as it does while a transaction is using its key.
+Merged IncomingUpdates::try_fast_paths(const Entry& entry) {
+  if (entry.epoch == kLoneEpoch) return Merged::not_ready;
+  Partition& partition = term_.partition;
   Entry in = entry;
   in.epoch = {};
-  auto add = term_.partition.prepare_add(term_.epoch, in);
-  if (!add) return false;
-  in.stamp = term_.next_stamp();
-  commit({add->head.key, add->head.dot, in, &*add});
-  return true;
+  const auto commit_plain = [&](auto& plain, const SetHints& hints) {
+    if (waits_.locks().concerns_arrival(plain.head.key)) return Merged::not_ready;
+    in.stamp = term_.next_stamp();
+    return commit({plain.head.key, plain.head.dot, in, &plain, true, hints});
+  };
+  if (auto add = partition.prepare_add(term_.epoch, in)) return commit_plain(*add, {});
+  const auto arrival = partition.prepare_arrival(term_.epoch, in);
+  if (!arrival) return Merged::not_ready;
+  auto set = partition.prepare_arriving_set(in, std::nullopt);
+  if (!set) return commit_plain(*arrival, {});
+  if (!set->may_name_row) return commit_plain(*set, {});
+  return commit_plain(*set, {.over = set->place.before ? Append::Over::string : Append::Over::nothing,
+                             .replaced = set->place.before.value_or(crdt::Digest())});
 }
 
 // A large update takes long to decode, and may be offered again and again. Returns the result of enter(), if
@@ -44,7 +53,7 @@ bool IncomingUpdates::enter(const Entry& entry) {
   Partition& partition = term_.partition;
   has_deferred_ = false;
   if (!term_.may_enter()) return false;
-  if (try_plain_add(entry)) return true;
+  if (const Merged fast = try_fast_paths(entry); fast != Merged::not_ready) return fast == Merged::merged;
   if (const std::optional<bool> certain = judge_without_decoding(entry)) return *certain;
   has_deferred_ = partition.awaits_steps(entry.delta) && !entry.pending();
   if (has_deferred_) return false;

@@ -47,7 +47,7 @@ class IncomingUpdates {
 
  private:
   Merged commit(Update&& update);
-  bool try_plain_add(const Entry& entry);
+  Merged try_fast_paths(const Entry& entry);
   std::optional<bool> judge_without_decoding(const Entry& entry) const;
   void take_hint(const Entry& hint);
   void take_increment(const Entry& hint);

@@ -23,12 +23,11 @@ bool Acceptor::refuse_if_outdated(NodeNumber from, const Epoch& epoch) {
   return true;
 }
 
-// Merges a simple SET or increment on the fast path, or returns nothing. The Append of a SET names the row
+// Merges a simple update on a fast path, or returns nothing. The Append of a SET names the row
 // that the coordinator has replaced, so that this replica need not read the row.
 std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
   const auto merge = [&](auto&& prepared) -> std::optional<Dot> {
-    if (!prepared) return std::nullopt;
-    partition_.merge(m.epoch, entry, *prepared);
+    if (!prepared || partition_.merge(m.epoch, entry, *prepared) != Merged::merged) return std::nullopt;
     return prepared->head.dot;
   };
   std::optional<crdt::strings::FoundRow> found;
@@ -36,8 +35,13 @@ std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
     found =
         crdt::strings::FoundRow{m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt};
   if (entry.pending()) return partition_.keep_plain(m.epoch, entry, found);
-  if (!found) return merge(partition_.prepare_add(m.epoch, entry));
-  return merge(partition_.prepare_set(m.epoch, entry, found->digest));
+  if (!found)
+    if (const auto dot = merge(partition_.prepare_add(m.epoch, entry))) return dot;
+  if (const auto arrival = partition_.prepare_arrival(m.epoch, entry)) {
+    const auto dot = merge(partition_.prepare_arriving_set(entry, found));
+    return dot ? dot : merge(arrival);
+  }
+  return found ? merge(partition_.prepare_set(m.epoch, entry, found->digest)) : std::nullopt;
 }
 
 std::optional<NumberedUpdate> Acceptor::append(NodeNumber from, const Append& m, uint64_t process) {

@@ -66,6 +66,11 @@ struct PlainSet {
   bool may_name_row = true;  // The coordinator can vouch for the row that it has found (FoundRow).
 };
 
+// An update of another region that may take a fast path, as far as its key and its dot tell.
+struct PlainArrival {
+  crdt::PlainHead head;
+};
+
 class Coordinator;
 
 class Partition {
@@ -188,6 +193,14 @@ class Partition {
   // Logs a guarded SET, increment or write of plain items of another node as pending, and returns its dot.
   std::optional<Dot> keep_plain(const Epoch& epoch, const Entry& entry,
                                 const std::optional<crdt::strings::FoundRow>& found);
+
+  // These three take the SETs and the plain items of other regions, at the coordinator and its followers.
+  std::optional<PlainArrival> prepare_arrival(const Epoch& epoch, const Entry& entry) const;
+  // Requires: prepare_arrival() has accepted the entry. `found` is the row that the coordinator has named.
+  std::optional<PlainSet> prepare_arriving_set(const Entry& entry,
+                                               const std::optional<crdt::strings::FoundRow>& found);
+  // Returns Merged::not_ready, and changes nothing, unless the update consists of plain items.
+  Merged merge(const Epoch& epoch, const Entry& entry, const PlainArrival& items);
 
   // -- Background work. sweep(), drop_baselines() and strip_retired() return false at a corrupt row.
 

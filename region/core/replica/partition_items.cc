@@ -33,4 +33,23 @@ bool Partition::enter_items(const Dot& dot, BytesView update, BytesView found_it
   return false;
 }
 
+Merged Partition::merge(const Epoch& epoch, const Entry& entry, const PlainArrival& items) {
+  if (work_.key_observer != nullptr || changes.is_on() || entry.delta.size() >= LargeUpdates::kBytesMin ||
+      !secure_space(entry.delta.size()))
+    return Merged::not_ready;
+  const crdt::ItemsArrival arrival =
+      crdt::PlainItems::try_apply_arrival(data_, entry.delta, node_.clears.merged_at_once_max);
+  if (arrival == crdt::ItemsArrival::not_plain) return Merged::not_ready;
+  storage::Batch& batch = journal_.reused_batch();
+  // Without parts, the index checks only the key as a whole.
+  if (arrival == crdt::ItemsArrival::merged_unchecked) index_merged({Key(items.head.key), {}}, false, batch);
+  held_.rows.drain(batch);
+  if (held_.damaged.contains(id)) {
+    batch = {};  // The partition will be reset.
+    return Merged::damaged;
+  }
+  log_plain(epoch, items.head, entry, std::nullopt);
+  return Merged::merged;
+}
+
 }  // namespace atolldb::region

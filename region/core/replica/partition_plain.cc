@@ -59,27 +59,29 @@ bool Partition::takes_plain(const Epoch& epoch, KeyView key) const {
          !conflicts.is_watched(key) && node_.store.has_room() && !held_.damaged.contains(id);
 }
 
-// Logs the update, and stores its row. A pending write has no row yet.
+// Logs the update, and stores its row. A pending write has no row yet, and the rows of plain items are in the
+// reused batch already.
 storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
                                           std::optional<crdt::PlainRow>&& row) {
   storage::Batch& batch = journal_.reused_batch();
   if (row) {
     if (work_.key_observer != nullptr) work_.key_observer->before_plain(*this, head.key, head.dot, row->key);
     held_.rows.write(std::move(*row), batch);
-    request_ids.remember(entry.request_id, head.dot, batch);
     if (changes.is_on()) changes.add_merged(head.dot, head.key, std::max(stamp_, entry.stamp), batch);
   }
+  const bool is_merged = !entry.pending();
+  if (is_merged) request_ids.remember(entry.request_id, head.dot, batch);
   batch.records.back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
   encode(DeltaRecord{id, epoch, entry.stamp, entry.request_id, entry.delta, entry.verdict, entry.judged},
          batch.records.back());
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
   raise_stamp(entry.stamp);
   dirty_ = true;
-  if (row) commits.enter(head.dot, head.key, entry.stamp);
+  if (is_merged) commits.enter(head.dot, head.key, entry.stamp);
   const storage::LogPosition at = journal_.commit_reused();
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   backlog.add({head.dot, at, bytes, entry.pending(), 0});
-  if (row) entered_deltas.note(at);
+  if (is_merged) entered_deltas.note(at);
   return at;
 }
 
@@ -163,6 +165,28 @@ std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoc
               (add->after_add == 0 && !is_fresh(add->head.dot, epoch, entry.stamp))))
     add.reset();
   return add;
+}
+
+std::optional<PlainArrival> Partition::prepare_arrival(const Epoch& epoch, const Entry& entry) const {
+  if (!node_.has_other_regions() || entry.epoch != Epoch{} || entry.verdict != Verdict::none || entry.weak())
+    return std::nullopt;
+  crdt::Reader reader(entry.delta);
+  const auto head = crdt::read_plain_head(reader, entry.delta.starts_with(crdt::kDatedUpdateHead));
+  if (!head || node_.region_of(head->dot.actor.node) == node_.region || data_.clock().contains(head->dot) ||
+      !takes_plain(epoch, head->key))
+    return std::nullopt;
+  return PlainArrival{*head};
+}
+
+// The SET leaves its key with one value, so it causes no conflict although it is not fresh.
+std::optional<PlainSet> Partition::prepare_arriving_set(const Entry& entry,
+                                                        const std::optional<crdt::strings::FoundRow>& found) {
+  const auto set = crdt::strings::read_plain(entry.delta);
+  if (!set || !secure_space(entry.delta.size())) return std::nullopt;
+  auto at = crdt::strings::place_of_arrival(data_, *set, found);
+  if (!at || is_observed_ttl(work_, at->place, set->until_ms) || held_.damaged.contains(id))
+    return std::nullopt;
+  return PlainSet{{set->key, set->dot}, std::move(at->place), set->live, set->until_ms, at->is_in_step};
 }
 
 // Applies a committed conditional write. Returns false, and changes nothing, if the write has to take the

@@ -245,6 +245,11 @@ bool KeyLocks::defers_arrival(const crdt::Delta& update) {
   return is_taken;
 }
 
+bool KeyLocks::concerns_arrival(KeyView key) const {
+  return (!claims.empty() && (is_in_transaction(key) || is_held(key))) ||
+         (!arrivals_.empty() && arrivals_.contains(Key(key)));
+}
+
 void KeyLocks::expire(Instant due, std::vector<Key>& released) {
   std::erase_if(holds_, [&](const auto& hold) {
     if (due < hold.second.until) return false;

@@ -102,6 +102,8 @@ class KeyLocks {
   // Returns true if an update from another node must wait, because a transaction is using one of its keys.
   // All its keys are then kept free for a while, so that the update's retry can succeed.
   bool defers_arrival(const crdt::Delta& update);
+  // Returns false if defers_arrival() would let an update of this key pass, and would change nothing.
+  bool concerns_arrival(KeyView key) const;
   // Ends the locks that expire by `due`, and appends their keys to `released`.
   void expire(Instant due, std::vector<Key>& released);
 
