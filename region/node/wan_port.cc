@@ -104,8 +104,8 @@ std::optional<storage::LogPosition> WanPort::withheld() const {
 }
 
 BytesView WanPort::borrow(PartitionId partition, const storage::Outbox::Entry& entry) {
-  if (entry.bytes < node_.state().clears.huge_bytes_min) return {};
   const region::Partition& held = *node_.peek(partition);
+  if (entry.bytes < node_.state().clears.huge_bytes_min) return held.backlog.find_recent(entry);
   if (!held.data().is_half_merged()) return {};
   const auto sendable = held.backlog.borrow(entry);
   return sendable && sendable->is_borrowed() ? sendable->record.delta : BytesView();

@@ -39,6 +39,7 @@ Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers)
   const Merged merged = std::visit(
       [&](auto* effect) { return partition.merge(term_.epoch, update.entry, *effect); }, update.effect);
   if (merged != Merged::merged) return merged;
+  if (term_.node.has_other_regions()) partition.backlog.keep_newest(update.entry);
   each_changed_key(update, [&](KeyView key) {
     if (update.ends_watches) work.watches.note_change(key, term_.now());
     // A conditional write adds no items until it is committed and applied, so it wakes blocked clients later.

@@ -46,6 +46,20 @@ std::optional<Backlog::Sendable> Backlog::borrow(const Entry& entry) const {
   return out;
 }
 
+// A superseded write is sent as another delta than the logged one.
+void Backlog::keep_newest(const region::Entry& logged) {
+  static_assert(RecentDeltas::kDeltaBytesMax < LargeUpdates::kBytesMin, "read() has to count large updates");
+  const Entry entry = at(end() - 1);
+  if (node_.region_of(entry.dot.actor.node) == node_.region && logged.verdict != Verdict::superseded)
+    work_.recent_deltas.add(entry.at, logged.delta);
+}
+
+// A later verdict has a newer record. A write that this replica has not applied may have any outcome.
+BytesView Backlog::find_recent(const Entry& entry) const {
+  if (!is_newest(entry) || (entry.conditional && !conditional_.carried_out(entry.dot))) return {};
+  return work_.recent_deltas.find(entry.at);
+}
+
 std::optional<crdt::Hlc> Backlog::read_stamp(const Entry& entry) const {
   const auto bytes = store_.read_log(newest(entry.dot, entry.at));
   if (!bytes) return std::nullopt;

@@ -53,6 +53,11 @@ class Backlog : public storage::Outbox {
   // Works like read(), but refers to the partition's copy of a huge update. The result is valid only until
   // the partition changes.
   std::optional<Sendable> borrow(const Entry& entry) const;
+  // Keeps the delta of the entry that was added last in memory, if this region has to send it to others.
+  void keep_newest(const region::Entry& logged);
+  // Returns the delta that read() would return, or no bytes if it is not in memory. The view is valid until
+  // the node logs another update.
+  BytesView find_recent(const Entry& entry) const;
   // Unlike read(), this does not count a large update as being on its way, which would delay failovers.
   std::optional<crdt::Hlc> read_stamp(const Entry& entry) const;
 
