@@ -91,6 +91,15 @@ std::vector<NodeNumber> spread_over_zones(std::vector<const VirtualNode*> candid
   return chosen;
 }
 
+std::vector<NodeNumber> first_replicas(const Topology& topology, RegionId region) {
+  const Ring ring(topology, region);
+  std::vector<NodeNumber> first(topology.placement.partitions);
+  for (size_t p = 0; p < first.size(); ++p)
+    if (const auto replicas = ring.replicas(PartitionId{static_cast<uint16_t>(p)}); !replicas.empty())
+      first[p] = replicas.front();
+  return first;
+}
+
 }  // namespace
 
 Ring::Ring(const Topology& topology, RegionId region_id) {
@@ -109,6 +118,29 @@ std::span<const NodeNumber> Ring::replicas(PartitionId partition) const {
   const size_t first = raw(partition) * count_;
   ensure(first + count_ <= replicas_.size(), "a partition of this cluster");
   return std::span(replicas_).subspan(first, count_);
+}
+
+// Nodes correspond in the order of their numbers, because equal topologies may list them in any order.
+std::vector<NodeNumber> matching_coordinators(const Topology& topology, RegionId region) {
+  std::vector<NodeNumber> own = topology.region(region).nodes;
+  const auto takes_part = [&](const Region& one) {
+    return one.nodes.size() == own.size() && one.n >= own.size();
+  };
+  if (own.size() < 2 || !takes_part(topology.region(region))) return {};
+  const Region& followed = *std::ranges::find_if(topology.regions, takes_part);
+  if (followed.id == region) return {};
+  std::ranges::sort(own);
+  std::vector<NodeNumber> coordinators = first_replicas(topology, followed.id);
+  for (NodeNumber& node : coordinators)
+    node = own[static_cast<size_t>(
+        std::ranges::count_if(followed.nodes, [&](NodeNumber other) { return other < node; }))];
+  return coordinators;
+}
+
+std::vector<NodeNumber> preferred_coordinators(const Topology& topology, RegionId region) {
+  std::vector<NodeNumber> matching = matching_coordinators(topology, region);
+  if (matching.empty()) return first_replicas(topology, region);
+  return matching;
 }
 
 }  // namespace atolldb::topology

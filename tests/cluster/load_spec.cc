@@ -70,13 +70,15 @@ Result<LoadSpec> parse_load(const std::string& text, const topology::Topology& t
 KeyMaker::KeyMaker(const topology::Topology& topology, const LoadSpec& spec)
     : topology_(topology),
       ring_(topology, topology.find_region(spec.region)->id),
+      coordinators_(topology::preferred_coordinators(topology, topology.find_region(spec.region)->id)),
       role_(spec.role),
       node_(spec.node) {}
 
 bool KeyMaker::fits(const Bytes& key) const {
   if (role_ == Role::any) return true;
-  const auto& replicas = ring_.replicas(topology_.placement.place(key).partition);
-  if (replicas.front() == node_) return role_ == Role::coordinator;
+  const PartitionId partition = topology_.placement.place(key).partition;
+  const auto& replicas = ring_.replicas(partition);
+  if (coordinators_[raw(partition)] == node_) return role_ == Role::coordinator;
   const bool holds = std::find(replicas.begin(), replicas.end(), node_) != replicas.end();
   return role_ == (holds ? Role::replica : Role::without);
 }

@@ -48,6 +48,7 @@ class KeyMaker {
 
   const topology::Topology& topology_;
   topology::Ring ring_;
+  std::vector<NodeNumber> coordinators_;  // by partition
   Role role_;
   NodeNumber node_;
 };

@@ -19,11 +19,8 @@ constexpr auto kAskPause = std::chrono::milliseconds(50);
 
 std::map<NodeNumber, uint64_t> partitions_led(const topology::Topology& topology) {
   std::map<NodeNumber, uint64_t> led;
-  for (const topology::Region& region : topology.regions) {
-    const topology::Ring ring(topology, region.id);
-    for (uint32_t p = 0; p < topology.placement.partitions; ++p)
-      ++led[ring.replicas(PartitionId{static_cast<uint16_t>(p)}).front()];
-  }
+  for (const topology::Region& region : topology.regions)
+    for (const NodeNumber node : topology::preferred_coordinators(topology, region.id)) ++led[node];
   return led;
 }
 

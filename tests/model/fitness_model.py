@@ -13,6 +13,10 @@ was the last coordinator, and that it gets its partition back afterwards.
 
 The replicas of a home zone lead the preference list (rule 71), which only renumbers the cases above. Checked:
 that a new home gets the partition by one handover, in whatever order the replicas learn of it.
+
+The replica that matches another region's coordinator leads the list, too (rule 93). Replicas disagree on that replica
+while the news of an upgrade or of a revision spreads. Checked: that the handovers end under every such disagreement,
+and that the matching replica coordinates once all replicas agree.
 """
 import argparse
 import itertools
@@ -36,6 +40,7 @@ class Region:
         self.takeovers = 0
         self.catching_up: dict[int, int] = {}  # Maps each such replica to the node that reports it.
         self.home: list[frozenset[int]] = [frozenset()] * self.n  # The home's replicas, by each node's revision.
+        self.matching = [0] * self.n  # The matching replica as each node knows it. Older versions prefer replica 0.
 
     def works(self, a: int, b: int) -> bool:
         return self.hears[a][b] and self.hears[b][a]
@@ -68,10 +73,12 @@ class Region:
     # --- who is to coordinate
     def place(self, me: int, node: int) -> int:
         """Returns the position of `node` in the order of preference that `me` uses."""
+        if node == self.matching[me] != 0 and "regions do not match" not in self.off:
+            return -1
         return node - self.n * (node in self.home[me] and "the home is ignored" not in self.off)
 
-    def first(self, me: int) -> int:
-        up = [node for node in self.all if node == me or self.works(me, node)]
+    def first(self, me: int, without: Optional[int] = None) -> int:
+        up = [node for node in self.all if node == me or (node != without and self.works(me, node))]
         return max(up, key=lambda node: (self.links(me, node), self.is_current(me, node), -self.place(me, node)))
 
     def holds(self, me: int, holder: int) -> bool:
@@ -86,6 +93,8 @@ class Region:
 
     def better(self, me: int) -> Optional[int]:
         best = self.first(me)
+        if 0 != best == self.matching[me] != self.matching[best] and "heirs may be uninformed" not in self.off:
+            best = self.first(me, without=best)
         if self.home[best] != self.home[me] and "heirs may have another revision" not in self.off:
             return None
         is_due = self.place(me, best) < self.place(me, me) and self.is_current(me, best)
@@ -189,6 +198,22 @@ def judge_new_home(n: int, w: int, off: frozenset[str]) -> Optional[str]:
     return None
 
 
+def judge_matching(n: int, w: int, off: frozenset[str]) -> Optional[str]:
+    """Each replica prefers any of the first three replicas, until all learn that the last replica matches."""
+    dice = random.Random(n)
+    for views in itertools.product(range(3), repeat=n):
+        region = Region(tuple(tuple(a != b for b in range(n)) for a in range(n)), w, off)
+        region.matching = list(views)
+        if wrong := judge(region, dice.randrange(n), dice):
+            return wrong
+        region.matching = [n - 1] * n
+        for node in region.all:
+            region.turn(node)
+        if not region.role[n - 1]:
+            return "the matching replica does not coordinate"
+    return None
+
+
 def states(n: int, count: int, dice: random.Random) -> Iterator[Hears]:
     """All of them where there are no more than that, or so many drawn ones."""
     pairs = [(a, b) for a in range(n) for b in range(n) if a != b]
@@ -200,7 +225,7 @@ def states(n: int, count: int, dice: random.Random) -> Iterator[Hears]:
 
 def explore(n: int, w: int, count: int, off: frozenset[str]) -> tuple[int, Optional[str]]:
     dice, runs = random.Random(n * 100 + w), 1
-    if wrong := judge_return(n, w, dice, off) or judge_new_home(n, w, off):
+    if wrong := judge_return(n, w, dice, off) or judge_new_home(n, w, off) or judge_matching(n, w, off):
         return runs, wrong
     for hears in states(n, count, dice):
         for begins in range(n):
@@ -227,7 +252,8 @@ def main() -> int:
     print("\nRules switched off, one at a time")
     for n, w, rule in ((3, 2, "all that are heard are equal"), (5, 3, "who is not heard does not serve"),
                        (3, 2, "a returned node ignores reports"), (3, 2, "the home is ignored"),
-                       (3, 2, "heirs may have another revision")):
+                       (3, 2, "heirs may have another revision"), (3, 2, "regions do not match"),
+                       (3, 2, "heirs may be uninformed")):
         runs, wrong = explore(n, w, count, frozenset([rule]))
         print("%-34s %8d runs  %s" % (rule, runs, wrong or "MISSED"))
         bad += wrong is None

@@ -19,6 +19,44 @@ void expect_conflict_of(uint64_t seed, region::Request first, region::Request se
            "a replica does not list the conflict of two regions");
 }
 
+WorldOptions equal_regions(uint64_t seed) {
+  WorldOptions options = Stage::options(seed, 2, 3);
+  options.partitions = 24;
+  options.by_slots = true;
+  return options;
+}
+
+// Returns the epochs under which the region serves some keys. The last key lies in another database.
+std::vector<Epoch> serving_epochs(World& world, uint32_t region) {
+  const auto epochs = std::make_shared<std::vector<Epoch>>(60);
+  for (size_t i = 0; i < epochs->size(); ++i) {
+    const Key key(KeyView(std::to_string(i), i + 1 == epochs->size() ? 1 : 0));
+    world.request(world.machine(region, 0), {.op = region::Op::set, .key = key},
+                  [epochs, i](const region::Response* response) {
+                    if (response != nullptr) (*epochs)[i] = response->epoch;
+                  });
+  }
+  world.run_for(Duration::seconds(1));
+  expect(std::ranges::count(*epochs, Epoch{}) == 0, "a partition is not served");
+  return *epochs;
+}
+
+bool are_coordinators_matched(World& world) {
+  const auto rank = [&world](const Epoch& epoch) { return world.machine(epoch.node) % 3; };
+  const std::vector<Epoch> followed = serving_epochs(world, 0);
+  return std::ranges::equal(followed, serving_epochs(world, 1), {}, rank, rank);
+}
+
+// Returns whether the frame has a Configuration that reports an agreement on at least this format.
+bool reports_agreement(BytesView frame, uint32_t format) {
+  struct Finder final : region::MessageHandler {
+    using region::MessageHandler::on;
+    void on(const region::Configuration& m) override { agreed = m.common; }
+    std::optional<uint32_t> agreed;
+  } finder;
+  return region::decode_header(frame) && region::dispatch(frame, finder) && finder.agreed >= format;
+}
+
 }  // namespace
 
 void arrival_takes_fast_path(uint64_t seed) {
@@ -44,6 +82,38 @@ void arrival_meets_sibling(uint64_t seed) {
 void arrival_meets_other_type(uint64_t seed) {
   expect_conflict_of(seed, {.op = region::Op::hset, .args = {"field", "value"}},
                      {.op = region::Op::sadd, .args = {"member"}});
+}
+
+void coordinators_match(uint64_t seed) {
+  Stage s(equal_regions(seed));
+  s.world.run_for(Duration::seconds(3));
+  expect(are_coordinators_matched(s.world), "the coordinators of equal regions do not correspond");
+  const uint32_t failing = s.world.machine(1, 1);
+  s.world.kill(failing, true);
+  s.world.run_for(Duration::seconds(3));
+  expect(!are_coordinators_matched(s.world), "a failover moves the coordinators of another region");
+  s.world.start(failing);
+  s.world.run_for(Duration::seconds(10));
+  expect(are_coordinators_matched(s.world), "a returned node does not get its partitions back");
+}
+
+void matching_awaits_agreement(uint64_t seed) {
+  World world(equal_regions(seed));
+  // The late node hears neither of the agreement, nor of the format that machine 0 reads.
+  world.network().loses = [late = world.machine(1, 1)](uint32_t from, uint32_t to, BytesView frame) {
+    return to == late &&
+           reports_agreement(frame,
+                             from == 0 ? 0 : region::format_of(region::Feature::matching_coordinators));
+  };
+  world.start_all();
+  world.run_for(Duration::seconds(12));
+  const std::vector<Epoch> before = serving_epochs(world, 1);
+  world.run_for(Duration::seconds(5));
+  expect(serving_epochs(world, 1) == before, "two nodes hand a partition back and forth");
+  expect(!are_coordinators_matched(world), "a node uses the rule before it knows of the agreement");
+  world.network().loses = {};
+  world.run_for(Duration::seconds(35));
+  expect(are_coordinators_matched(world), "the coordinators do not correspond after the agreement");
 }
 
 }  // namespace atolldb::sim

@@ -10,5 +10,9 @@ void arrival_takes_fast_path(uint64_t seed);
 // Two regions write one key concurrently: both as a string, or as two kinds of collection.
 void arrival_meets_sibling(uint64_t seed);
 void arrival_meets_other_type(uint64_t seed);
+// Corresponding nodes coordinate, and do so again when a failed node has returned (rule 93).
+void coordinators_match(uint64_t seed);
+// One node hears late that the cluster has agreed on a format, and no partition goes back and forth.
+void matching_awaits_agreement(uint64_t seed);
 
 }  // namespace atolldb::sim

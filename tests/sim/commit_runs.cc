@@ -498,6 +498,8 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: arrival, fast path", arrival_takes_fast_path},
       {"commit: arrival, sibling", arrival_meets_sibling},
       {"commit: arrival, other type", arrival_meets_other_type},
+      {"commit: matching coordinators", coordinators_match},
+      {"commit: matching, late agreement", matching_awaits_agreement},
       {"commit: deposed writer", deposed_coordinator_writes},
       {"commit: deposed restorer", deposed_coordinator_restores},
       {"commit: lost put-back", [](uint64_t seed) { restoring_coordinator_dies(seed, false); }},

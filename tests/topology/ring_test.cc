@@ -120,6 +120,26 @@ TEST_CASE("ring: nodes without a zone, zones of their own", "[topology]") {
   for (const auto& list : lists_of(topology)) CHECK(std::ranges::find(list, NodeNumber{3}) != list.end());
 }
 
+TEST_CASE("ring: regions of equal size, corresponding nodes are preferred (rule 93)", "[topology]") {
+  Topology topology = one_region("---", 3);
+  const auto add_region = [&topology](uint32_t n, const std::vector<uint16_t>& numbers) {
+    Region region{.id = RegionId{static_cast<uint16_t>(topology.regions.size())}, .n = n};
+    for (const uint16_t number : numbers) {
+      region.nodes.push_back(NodeNumber{number});
+      topology.nodes.push_back({.number = NodeNumber{number}, .region = region.id});
+    }
+    std::ranges::sort(topology.nodes, {}, &Node::number);
+    return topology.regions.emplace_back(region).id;
+  };
+  const RegionId equal = add_region(3, {13, 11, 12}), sharded = add_region(2, {21, 22, 23});
+  const RegionId smaller = add_region(2, {31, 32});
+  for (const RegionId region : {RegionId{0}, sharded, smaller})
+    CHECK(matching_coordinators(topology, region).empty());
+  const auto lists = lists_of(topology);
+  const auto preferred = preferred_coordinators(topology, equal);
+  for (size_t p = 0; p < lists.size(); ++p) CHECK(raw(preferred.at(p)) == raw(lists[p].front()) + 10);
+}
+
 TEST_CASE("ring: two regions, each lists its own nodes only", "[topology]") {
   auto parsed = parse(testing::kSmall, "t.toml");
   REQUIRE(parsed);

@@ -29,9 +29,9 @@ Configurations::News Configurations::hear(NodeNumber from, uint32_t process, con
                                           bool comparable) {
   protection_.hear(from, theirs.protection);
   const auto [at, first] = others_.try_emplace(from);
-  const Other before =
-      std::exchange(at->second, {theirs.file, theirs.version, theirs.forms, process,
-                                 comparable ? topology::difference(own_.placement, theirs.placement) : ""});
+  const Other before = std::exchange(
+      at->second, {theirs.file, theirs.version, theirs.forms, process,
+                   comparable ? topology::difference(own_.placement, theirs.placement) : "", theirs.common});
   // A node's first report counts as a change only if it differs from this node's own configuration.
   return {theirs.file != (first ? own_.file : before.file),
           theirs.version != (first ? own_.version : before.version)};

@@ -23,6 +23,7 @@ class Configurations {
     uint32_t forms = 0;
     uint32_t process = 0;   // the process that sent the report
     std::string elsewhere;  // how the node's file places partitions differently; empty if it does not
+    uint32_t agreed = 0;    // the format on which, as far as the node knows, the cluster has agreed
   };
   struct News {
     bool file = false, version = false;  // Each is true if the reported value has changed.

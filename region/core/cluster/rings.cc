@@ -29,6 +29,8 @@ Rings::Rings(const topology::Revision& revision, RegionId home)
     : version_(revision.number), change_(revision.change), base_(revision.base), dead_(revision.dead) {
   const topology::Topology file = revision.ring_file();
   for (const topology::Region& region : file.regions) now_.emplace_back(file, region.id);
+  // Nodes that are out still count here, so that a failure moves no coordinator in other regions.
+  matching_ = topology::matching_coordinators(revision.file, home);
   std::map<RingMembers, Members> distinct;
   for (const RingMembers& ring : members_of(file, home, of(home)))
     target_.push_back(distinct.try_emplace(ring, std::vector{ring}).first->second);

@@ -42,6 +42,10 @@ class Rings {
   bool may_count(PartitionId partition, uint32_t stage, NodeNumber node) const;
   // By the file's ring.
   const RingMembers& target(PartitionId partition) const { return target_[raw(partition)].rings().front(); }
+  // Returns the replica that corresponds to another region's preferred coordinator (rule 93), or node 0.
+  NodeNumber matching(PartitionId partition) const {
+    return matching_.empty() ? NodeNumber{} : matching_[raw(partition)];
+  }
   // A change is under way that this partition takes part in.
   bool moves(PartitionId partition) const {
     return !other_.empty() && !(other_[raw(partition)] == target(partition));
@@ -67,6 +71,7 @@ class Rings {
   uint32_t change_ = 0, base_ = 0;
   std::vector<NodeNumber> dead_;
   std::vector<topology::Ring> now_;
+  std::vector<NodeNumber> matching_;  // by partition; empty if this region follows no other
   // Partitions with the same replicas share their Members, so quorums are counted without cache misses.
   std::vector<Members> target_;                              // by partition
   std::vector<RingMembers> other_;                           // by partition; empty where there is one ring

@@ -97,7 +97,7 @@ bool Coordinators::may_stand_alone(const Partition& partition) const {
   const Epoch& epoch = partition.highest();
   return std::ranges::none_of(members.all(), has_just_gone) &&
          (epoch.node == node_.self ||
-          (fitness_.first(members) == node_.self && !fitness_.holds(members, epoch)));
+          (candidate(partition) == node_.self && !fitness_.holds(members, epoch)));
 }
 
 Coordinator* Coordinators::stand_alone(PartitionId id) {
@@ -178,10 +178,14 @@ bool Coordinators::tick(Partition& partition) {
   return true;
 }
 
+std::optional<NodeNumber> Coordinators::candidate(const Partition& partition) const {
+  return fitness_.first(partition.members(), fitness_.matching_replica(partition.id, partition.highest()));
+}
+
 bool Coordinators::preferred(const Partition& partition) const {
   const Epoch& epoch = partition.highest();
   const Members& members = partition.members();
-  if (fitness_.first(members) != node_.self || !fitness_.may_take_over(members)) return false;
+  if (candidate(partition) != node_.self || !fitness_.may_take_over(members)) return false;
   // A coordinator that is serving is not deposed: it hands the partition over by itself.
   return epoch.number == 0 || epoch.node == node_.self || !fitness_.holds(members, epoch);
 }
@@ -190,7 +194,7 @@ bool Coordinators::preferred(const Partition& partition) const {
 // This node therefore notifies that replica if nobody serves the highest epoch known here, even its own.
 void Coordinators::report_vacant(const Partition& partition) {
   const Epoch& epoch = partition.highest();
-  const auto to = fitness_.first(partition.members());
+  const auto to = candidate(partition);
   if (epoch.number == 0 || !to || *to == node_.self) return;
   if (!fitness_.holds(partition.members(), epoch)) work_.out.send(*to, Handover{partition.id, epoch});
 }
@@ -198,7 +202,8 @@ void Coordinators::report_vacant(const Partition& partition) {
 // Returns the node that should succeed this coordinator. Only a member of the new ring can complete a ring
 // change, so such a member is chosen even if it was silent recently.
 std::optional<NodeNumber> Coordinators::heir(const Partition& partition) const {
-  const auto better = fitness_.better(partition.members());
+  const auto better =
+      fitness_.better(partition.members(), fitness_.matching_replica(partition.id, partition.highest()));
   const RingMembers& target = node_.rings.target(partition.id);
   if (partition.members().rings().size() < 2) return better;
   if (target.has(node_.self)) return better && target.has(*better) ? better : std::nullopt;

@@ -88,6 +88,7 @@ class Coordinators {
   }
   void take_over(Partition& partition, uint32_t stage, bool alone = false);
   bool may_stand_alone(const Partition& partition) const;
+  std::optional<NodeNumber> candidate(const Partition& partition) const;
   bool preferred(const Partition& partition) const;
   std::optional<NodeNumber> heir(const Partition& partition) const;
   bool move_on(Partition& partition, Coordinator& coordinator);

@@ -170,18 +170,39 @@ bool Fitness::has_room(NodeNumber node) const {
   return node == node_.self ? !node_.full : !peers_.find(node)->full;
 }
 
-// A replica that is leaving the ring gains nothing from its zone, because it could not complete the change.
-Fitness::Preference Fitness::by_preference(const Members& members) const {
+// A new cluster may hold its first elections just before it agrees on a format. If those ignored the rule,
+// most partitions would be handed over a few seconds later.
+NodeNumber Fitness::matching_replica(PartitionId partition, const Epoch& highest) const {
+  const NodeNumber matching =
+      canary("coordinators_unmatched") ? NodeNumber{} : node_.rings.matching(partition);
+  if (raw(matching) == 0 || node_.compatibility.has_agreed_on(Feature::matching_coordinators))
+    return matching;
+  const auto is_older = [](const auto& item) {
+    return item.second.local && item.second.up && !has_feature(item.second, Feature::matching_coordinators);
+  };
+  return highest.number == 0 && std::ranges::none_of(peers_.all(), is_older) ? matching : NodeNumber{};
+}
+
+bool Fitness::knows_that_it_matches(NodeNumber node) const {
+  if (canary("matching_heir_uninformed")) return true;
+  const Configurations::Other* reported = node_.configurations.find(node);
+  return reported != nullptr && reported->agreed >= format_of(Feature::matching_coordinators) &&
+         peers_.find(node)->revision == node_.revision.number;
+}
+
+// A replica that is leaving the ring does not move up in the list, because it could not complete the change.
+Fitness::Preference Fitness::by_preference(const Members& members, NodeNumber matching) const {
   const std::string& home = node_.home().home_zone;
-  const auto is_at_home = [&](NodeNumber replica) {
+  const auto moves_up = [&](NodeNumber replica) {
+    if (replica == matching) return members.rings().front().has(replica);
     if (home.empty() || canary("home_zone_ignored")) return false;
     const topology::Node* node = node_.topology.find(replica);
     return node != nullptr && node->zone == home && members.rings().front().has(replica);
   };
   Preference order;
-  size_t at_home = 0;
+  size_t moved = 0;
   for (const NodeNumber replica : members.all())
-    order.insert(is_at_home(replica) ? order.begin() + at_home++ : order.end(), replica);
+    order.insert(moves_up(replica) ? order.begin() + moved++ : order.end(), replica);
   return order;
 }
 
@@ -190,11 +211,11 @@ bool Fitness::may_be_heir(NodeNumber node) const {
   return fit(node) && !peer->full && !peer->withdraws && node_.now.monotonic - peer->up_since > kReturnAfter;
 }
 
-std::optional<NodeNumber> Fitness::first(const Members& members) const {
+std::optional<NodeNumber> Fitness::first(const Members& members, NodeNumber matching) const {
   const std::vector<NodeNumber>& replicas = members.all();
   std::optional<NodeNumber> best;
   std::tuple<uint32_t, bool, bool, uint32_t> most;
-  for (const NodeNumber node : by_preference(members)) {
+  for (const NodeNumber node : by_preference(members, matching)) {
     if (!fit(node)) continue;
     if (all_well_) return node;
     const std::tuple rank{links(node, replicas), has_room(node), !is_catching_up(node),
@@ -252,7 +273,7 @@ bool Fitness::may_take_over(const Members& members) const {
   });
 }
 
-std::optional<NodeNumber> Fitness::better(const Members& members) const {
+std::optional<NodeNumber> Fitness::better(const Members& members, NodeNumber matching) const {
   const std::vector<NodeNumber>& replicas = members.all();
   if (replicas.size() == 1 && replicas.front() == node_.self) return std::nullopt;
   const uint32_t own = all_well_ ? 0 : links_of_late(replicas);
@@ -270,7 +291,7 @@ std::optional<NodeNumber> Fitness::better(const Members& members) const {
   if (!all_well_ && !node_.full && !withdraws &&
       node_.now.monotonic - reports_changed_ < settling_time(peers_))
     return std::nullopt;
-  for (const NodeNumber node : by_preference(members)) {
+  for (const NodeNumber node : by_preference(members, matching)) {
     if (node == node_.self && withdraws) continue;
     if (node == node_.self && all_well_) return std::nullopt;
     if (node == node_.self) {
@@ -282,6 +303,10 @@ std::optional<NodeNumber> Fitness::better(const Members& members) const {
     if (node_.topology.is_stretched() && !node_.full && (all_well_ || has_quorum) &&
         peers_.find(node)->revision != node_.revision.number)
       return std::nullopt;
+    // A peer that does not know yet that it is preferred would hand the partition back, too.
+    if (node == matching && node != replicas.front() && !node_.full && !withdraws &&
+        (all_well_ || has_quorum) && !knows_that_it_matches(node))
+      continue;
     if (all_well_) return node;
     const uint32_t theirs = links(node, replicas, least);
     const bool steady = !is_shaky(node) && !is_catching_up(node) &&

@@ -3,7 +3,8 @@
 // that sends heartbeats may hear nobody, or be heard by some and not by others. So the nodes of a region tell
 // each other whom they cannot work with, and a partition belongs to the replica that most others can work
 // with; among equals, to the first of its preference list, in which the replicas of the home zone come first
-// (rule 71). A coordinator that enough others can work with is left alone.
+// (rule 71), or else the matching replica (rule 93). A coordinator that enough others can work with is left
+// alone.
 //
 // Owned by Node. Nothing here bears on safety: a wrong judgement costs a takeover.
 
@@ -43,18 +44,22 @@ class Fitness {
   void refresh();
 
   // -- who is to coordinate
+  // Returns the replica that leads the partition's preference list by rule 93, or node 0. `highest` is the
+  // partition's highest known epoch. first() and better() take the result as `matching`.
+  NodeNumber matching_replica(PartitionId partition, const Epoch& highest) const;
   // The replica that should take the partition over; none if no replica that is up has a vote.
-  std::optional<NodeNumber> first(const Members& members) const;
+  std::optional<NodeNumber> first(const Members& members, NodeNumber matching = {}) const;
   // Whether the holder of an epoch may still serve under it.
   bool holds(const Members& members, const Epoch& epoch) const;
   // Whether this node hears enough replicas to become a coordinator: its epoch would only depose others.
   bool may_take_over(const Members& members) const;
   // To whom this node, which coordinates the partition, is to hand it over.
-  std::optional<NodeNumber> better(const Members& members) const;
+  std::optional<NodeNumber> better(const Members& members, NodeNumber matching = {}) const;
 
  private:
   using Preference = SmallVector<NodeNumber, 8>;
-  Preference by_preference(const Members& members) const;
+  Preference by_preference(const Members& members, NodeNumber matching) const;
+  bool knows_that_it_matches(NodeNumber node) const;
   bool may_be_heir(NodeNumber node) const;
   bool is_settled() const;
   bool fit(NodeNumber node) const;

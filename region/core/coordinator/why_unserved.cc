@@ -81,7 +81,7 @@ std::string Coordinators::waits_for(PartitionId id) const {
   if (epoch.number > 0 && fitness_.holds(partition.members(), epoch) && node_.peers.up(epoch.node)) return {};
   if (!fitness_.may_take_over(partition.members()))
     return "too few of its replicas are up for a takeover" + but;
-  const auto next = fitness_.first(partition.members());
+  const auto next = candidate(partition);
   return "nobody coordinates it" + (epoch.number == 0 ? "" : ", the last epoch was " + to_string(epoch)) +
          (next ? ", the next to take over is " + node_.name_of(*next)
                : ", no replica that is up has a vote") +

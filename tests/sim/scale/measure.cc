@@ -212,14 +212,15 @@ class Scale {
         Bytes key = "r" + std::to_string(r) + "-" + std::to_string(i);
         keys_by_partition(keys, key);
       }
+      const auto coordinators =
+          topology::preferred_coordinators(world_.topology(), world_.topology().regions[r].id);
       uint32_t index = 0;
       for (const auto& [partition, key] : keys) {
         // Regions write into one partition at different times, at most some of them within a marker's second.
         const uint32_t turn = (index++ + r * options_.written / shape_.regions) % options_.written;
         const Instant at = begins + Duration{options_.write_for.ns / options_.written * turn};
         last = std::max(last, at);
-        const uint32_t machine =
-            world_.machine(world_.ring(r).replicas(PartitionId{static_cast<uint16_t>(partition)}).front());
+        const uint32_t machine = world_.machine(coordinators[partition]);
         world_.at(at, [this, machine, key = key, &answered, &refused] {
           region::Request request;
           request.op = region::Op::set;

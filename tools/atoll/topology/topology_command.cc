@@ -44,7 +44,7 @@ using topology::Region;
 using topology::Topology;
 using Json = nlohmann::ordered_json;
 
-// Counts the partitions that a node replicates, and those for which it is the first replica.
+// Counts the partitions that a node replicates, and those for which it is the preferred coordinator.
 struct Share {
   uint32_t replica = 0;
   uint32_t first = 0;
@@ -52,10 +52,11 @@ struct Share {
 
 std::map<NodeNumber, Share> shares_of(const Topology& topology, const Region& region) {
   std::map<NodeNumber, Share> shares;
+  const std::vector<NodeNumber> preferred = topology::preferred_coordinators(topology, region.id);
   const topology::Ring ring(topology, region.id);
   for (uint32_t p = 0; p < topology.placement.partitions; ++p) {
     const auto& replicas = ring.replicas(PartitionId{static_cast<uint16_t>(p)});
-    ++shares[replicas.front()].first;
+    ++shares[preferred[p]].first;
     for (const NodeNumber node : replicas) ++shares[node].replica;
   }
   return shares;
