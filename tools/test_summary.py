@@ -2,11 +2,14 @@
 """Reads Meson's test logs (testlog.json) and says how many tests and test cases ran; the last line is the tally.
 
 Each failed test is named with the end of its output, so that the end of a long log says what went wrong.
+The tally counts passed tests, failed tests, and skipped cases. A test whose cases were all skipped has not passed.
 Exit status 0 only if something ran and nothing failed."""
 
+import argparse
 import json
 import re
 import sys
+from collections import defaultdict
 
 PASSED = {"OK", "EXPECTEDFAIL"}
 SKIPPED = {"SKIP", "IGNORED"}
@@ -21,6 +24,17 @@ CASES = [
     re.compile(r"^Ran (\d+) tests? in ", re.M),
 ]
 
+# unittest counts its skipped cases in its last line, and gives their reasons with verbosity=2. Other tests print a
+# line "skipped: REASON" for each case.
+UNITTEST_SKIPS = re.compile(r"^(?:OK|FAILED|NO TESTS RAN) \(.*\bskipped=(\d+)", re.M)
+UNITTEST_REASON = re.compile(r"(?:^|\.\.\. )skipped ['\"](.*)['\"]$", re.M)
+# unittest leaves skipped classes and subtests out of the number of cases that it has run.
+UNCOUNTED_SKIP = re.compile(r"^(?:setUp(?:Class|Module) |  \S).* \.\.\. skipped ['\"]", re.M)
+UNITTEST_PASS = re.compile(r"(?:^|\.\.\. )ok$", re.M)
+REASON = re.compile(r"^ *skipped: (.+)$", re.M)
+NO_REASON = "the test gave no reason"
+# No package removes these reasons, so --complete accepts them.
+UNAVOIDABLE = re.compile("suite long|tmpfs|CAP_SYS_NICE|this kernel|page faults|machine is so busy|sanitizers")
 
 # What a test has to say at the end of them all; and RapidCheck's word for each law.
 FIGURES = re.compile(r"^figures: (.+)$", re.M)
@@ -52,6 +66,21 @@ def cases_in(output):
     return sum(found) if found else 1
 
 
+def skip_reasons(test: dict) -> list[str]:
+    """Returns one reason for each skipped case."""
+    output = output_of(test)
+    reasons = UNITTEST_REASON.findall(output)
+    reasons += [NO_REASON] * (sum(map(int, UNITTEST_SKIPS.findall(output))) - len(reasons))
+    reasons += REASON.findall(output)
+    return reasons or ([NO_REASON] if test["result"] in SKIPPED else [])
+
+
+def cases_run(test: dict) -> int:
+    output = output_of(test)
+    skipped = len(skip_reasons(test)) - len(UNCOUNTED_SKIP.findall(output))
+    return max(cases_in(output) - skipped, len(UNITTEST_PASS.findall(output)))
+
+
 def tests_in(path: str) -> list[dict]:
     try:
         with open(path, encoding="utf-8", errors="replace") as file:
@@ -60,24 +89,36 @@ def tests_in(path: str) -> list[dict]:
         return []
 
 
-def main(*paths):
-    tests = [test for path in paths for test in tests_in(path)]
-    passed = [test for test in tests if test["result"] in PASSED]
-    skipped = [test for test in tests if test["result"] in SKIPPED]
-    failed = [test for test in tests if test not in passed and test not in skipped]
-    cases = sum(cases_in(output_of(test)) for test in passed + failed)
+def main(*arguments: str) -> int:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     epilog="Example: tools/test_summary.py build/meson-logs/testlog*.json")
+    parser.add_argument("--complete", action="store_true", help="fail if a case was skipped for a missing package")
+    parser.add_argument("logs", nargs="*", help="the logs of `meson test`")
+    args = parser.parse_args(arguments)
+    tests = [test for path in args.logs for test in tests_in(path)]
+    skips = defaultdict(list)
+    for test in tests:
+        for reason in skip_reasons(test):
+            skips[reason].append(test["name"].rpartition(" / ")[2])
+            if args.complete and not UNAVOIDABLE.search(reason) and test["result"] in PASSED | SKIPPED:
+                test["result"] = "a case must not be skipped here: " + reason
+    skipped = sum(map(len, skips.values()))
+    passed = [test for test in tests if test["result"] in PASSED and cases_run(test) > 0]
+    failed = [test for test in tests if test["result"] not in PASSED | SKIPPED]
+    cases = sum(map(cases_run, passed + failed))
     print()
     for test in tests:
         for figure in figures_of(test):
             print(figure)
-    for test in skipped:
-        print("skipped: {}".format(test["name"]))
+    for reason, names in sorted(skips.items()):
+        print("{} {} skipped: {} ({})".format(len(names), "case" if len(names) == 1 else "cases", reason,
+                                              "; ".join(sorted(set(names)))))
     for test in failed:
         print("\n".join(["output of {}:".format(test["name"]), *excerpt_of(test)]))
     for test in failed:
         print("failed: {} ({})".format(test["name"], test["result"].lower()))
     print("{} tests ran, {} test cases in them".format(len(passed) + len(failed), cases))
-    print("{} passed, {} failed, {} skipped".format(len(passed), len(failed), len(skipped)))
+    print("{} passed, {} failed, {} skipped".format(len(passed), len(failed), skipped))
     if not passed and not failed:
         print("found no test that ran, expected at least one", file=sys.stderr)
         return 1

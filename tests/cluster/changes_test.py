@@ -171,7 +171,7 @@ class Readers(FeedTest):
         self.by_http()
         self.assert_equal_to("eu-1")
 
-    @unittest.skipUnless(LONG_RUN, "waits for TTLs")
+    @unittest.skipUnless(LONG_RUN, "runs in the suite long")
     def test_a_part_of_a_key_expires_while_a_region_is_away(self):
         self.settle()
         self.cluster.cut("eu", "us")
@@ -278,7 +278,7 @@ class Readers(FeedTest):
             self.assertEqual(answer.status, 400, target)
             self.assertIn(why, answer.json()["error"])
 
-    @unittest.skipUnless(LONG_RUN, "needs a second cluster")
+    @unittest.skipUnless(LONG_RUN, "runs in the suite long")
     def test_another_cluster_refuses_the_cursor_and_checks_its_users_rights(self):
         self.by_command()
         write(self.cluster, [("SELECT", 3), *(("SET", n, n) for n in range(10))])

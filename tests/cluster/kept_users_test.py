@@ -142,7 +142,7 @@ class KeptUsersTest(ClusterTest):
                 except ConnectionRefusedError:
                     self.assertIn(starting.poll(), (None, 0))
 
-    @unittest.skipUnless(IS_LONG, "restarts nodes")
+    @unittest.skipUnless(IS_LONG, "runs in the suite long")
     def test_old_and_empty_disks_let_nobody_in(self) -> None:
         with Cluster(regions="eu", nodes=3, partitions=2) as self.cluster:
             with socket.create_server(("127.0.0.1", self.cluster.port("eu-2") + KEYED_PORT_OFFSET)):
@@ -165,7 +165,7 @@ class KeptUsersTest(ClusterTest):
             self.assertIn("NOAUTH", str(self.connect("eu-1").call("GET", "anonymous")))
             self.add_admin()
 
-    @unittest.skipUnless(IS_LONG, "restarts nodes")
+    @unittest.skipUnless(IS_LONG, "runs in the suite long")
     def test_a_file_counts_until_it_is_adopted(self) -> None:
         with Cluster(regions="eu", nodes=1, partitions=2) as self.cluster:
             file, settings = (pathlib.Path(self.cluster.dir, name) for name in ("users.toml", "atolld.toml"))

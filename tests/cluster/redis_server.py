@@ -46,7 +46,8 @@ class RedisServer:
 
     def __init__(self, *options, program="redis-server", data=None, configuration=None):
         if shutil.which(program) is None:
-            raise unittest.SkipTest(program + " is not installed")
+            raise unittest.SkipTest("Valkey is not installed; see tools/valkey --help" if program == VALKEY
+                                    else program + " is not installed")
         self.folder, self.port = tempfile.TemporaryDirectory(), unused_port()
         self.url, self.file = "redis://127.0.0.1:{}".format(self.port), os.path.join(self.folder.name, "dump.rdb")
         self.command = [program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", *map(str, options)]

@@ -9,8 +9,6 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import redis
-from beaker.cache import Cache
-from beaker.session import Session
 from cluster import SharedClusterTest, main, wait_until
 from redis_server import Reference
 from resp_client import Client
@@ -120,6 +118,12 @@ class TransactionsTest(SharedClusterTest):
         self.assertEqual(self.client("eu-1").call("GET", "sum"), b"60")
 
     def test_beaker_keeps_a_session_and_releases_its_lock(self):
+        try:
+            from beaker.cache import Cache
+            from beaker.session import Session
+        except ImportError:
+            self.skipTest("python3-beaker is not installed")
+
         def session(node, **options):
             return Session({}, type="ext:redis", url="redis://127.0.0.1:%d" % self.cluster.port(node), timeout=600,
                            use_cookies=False, **options)

@@ -17,18 +17,18 @@ test_summary = importlib.util.module_from_spec(spec)
 spec.loader.exec_module(test_summary)
 
 
-def summary_of(*tests):
+def summary_of(*tests, options=()):
     with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
         for name, result, stdout in tests:
             file.write(json.dumps({"name": name, "result": result, "stdout": stdout}) + "\n")
         file.flush()
-        return summary_of_file(file.name)
+        return summary_of_file(*options, file.name)
 
 
-def summary_of_file(path):
+def summary_of_file(*arguments):
     out = io.StringIO()
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(io.StringIO()):
-        status = test_summary.main(path)
+        status = test_summary.main(*arguments)
     return status, out.getvalue().splitlines()
 
 
@@ -55,8 +55,26 @@ class Summary(unittest.TestCase):
     def test_skipped_tests_are_named_and_do_not_fail(self):
         status, lines = summary_of(("a", "OK", ""), ("b", "SKIP", ""))
         self.assertEqual(status, 0)
-        self.assertIn("skipped: b", lines)
+        self.assertIn("1 case skipped: the test gave no reason (b)", lines)
         self.assertEqual(lines[-1], "1 passed, 0 failed, 1 skipped")
+
+    def test_skipped_cases_are_counted_with_their_reasons(self):
+        python = ("test_a (A.test_a) ... skipped 'no PHP'\nsetUpClass (B) ... skipped 'no PHP'\n"
+                  "test_c (C.test_c) ... \n  test_c (C.test_c) [x] ... skipped 'no PHP'\n"
+                  "Ran 2 tests in 1s\n\nOK (skipped=3)\n")
+        catch = "warning:\n  skipped: needs root\nAll tests passed (5 assertions in 3 test cases)\n"
+        self.assertEqual(summary_of(("a", "OK", python), ("b", "OK", catch)),
+                         (0, ["", "1 case skipped: needs root (b)", "3 cases skipped: no PHP (a)",
+                              "2 tests ran, 3 test cases in them", "2 passed, 0 failed, 4 skipped"]))
+
+    def test_a_test_that_skips_all_its_cases_has_not_passed(self):
+        _, lines = summary_of(("a", "OK", "ss\nRan 2 tests in 1s\n\nOK (skipped=2)\n"))
+        self.assertEqual(lines[-1], "0 passed, 0 failed, 2 skipped")
+
+    def test_a_complete_run_fails_for_a_missing_package_only(self):
+        for reason, expected in (("runs in the suite long", 0), ("php is not installed", 1)):
+            status, _ = summary_of(("a", "OK", ""), ("b", "SKIP", "skipped: " + reason), options=["--complete"])
+            self.assertEqual(status, expected)
 
     def test_figures_and_laws_are_shown_before_the_tally(self):
         status, lines = summary_of(("sim", "OK", "x\nfigures: 2 days in 9 s\n"), ("b", "OK", "no figures: 3\n"),

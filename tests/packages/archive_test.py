@@ -110,4 +110,4 @@ class Archive(BootedTest):
 
 if __name__ == "__main__":
     require_root_and("mmdebstrap", "systemd-nspawn")
-    unittest.main()
+    unittest.main(verbosity=2)
