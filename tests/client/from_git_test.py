@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Somebody's program in an empty folder, which has nothing of Atoll but the URL of its repository: it compiles, links
-and adds to a counter. `--long`: by CMake and by an installed library as well."""
+and adds to a counter. It is built with Meson and with CMake. `--long`: with an installed library as well."""
 
 import os
 import shutil
@@ -54,7 +54,7 @@ class FromGit(unittest.TestCase):
 
     def run_here(self, *command, **environment):
         # With this base directory, ccache reuses the objects of an earlier run in another temporary folder.
-        done = subprocess.run(command, cwd=self.dir, capture_output=True, text=True, timeout=1000,
+        done = subprocess.run(command, cwd=self.dir, capture_output=True, text=True, timeout=3000,
                               env={**os.environ, "CCACHE_BASEDIR": self.dir, "CCACHE_NOHASHDIR": "1", **environment})
         self.assertEqual(done.returncode, 0, done.stdout[-4000:] + done.stderr[-4000:])
         return done.stdout
@@ -76,14 +76,13 @@ class FromGit(unittest.TestCase):
         self.run_here("ninja", "-C", "build")
         self.assert_counts("build/visits")
 
-    @unittest.skipUnless(LONG and shutil.which("cmake"), "only with --long, and with CMake")
     def test_by_fetch_content(self):
         self.write("CMakeLists.txt", CMAKE.format(FETCH.format(SOURCE), "atoll::atoll"))
-        self.run_here("cmake", "-S", ".", "-B", "build")
+        self.run_here("cmake", "-S", ".", "-B", "build", CMAKE_CXX_COMPILER_LAUNCHER=shutil.which("ccache") or "")
         self.run_here("cmake", "--build", "build", "-j2")
         self.assert_counts("build/visits")
 
-    @unittest.skipUnless(LONG and shutil.which("cmake"), "only with --long, and with CMake")
+    @unittest.skipUnless(LONG, "runs in the suite long")
     def test_installed_alone(self):
         self.run_here("git", "clone", "-q", "--depth", "1", "file://" + SOURCE, "atoll")
         prefix = os.path.join(self.dir, "prefix")

@@ -29,6 +29,6 @@ test('client installed library', yielding,
 from_git = [files('from_git_test.py'), meson.project_source_root(), toy_cluster]
 test('client from a git URL', yielding,
   args: yield_args + [import('python').find_installation('python3').full_path()] + from_git,
-  suite: ['check', 'client'], timeout: 600, priority: 89)
+  suite: ['check', 'client'], timeout: 1200, priority: 89)
 test('client from a git URL, by CMake and installed', import('python').find_installation('python3'),
   args: from_git + ['--long'], suite: ['long'], timeout: 1800)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every header compiles alone: whoever includes it needs nothing before it. The build has shown that of those which
+"""Every header compiles alone: whoever includes it needs nothing before it. sources_test.py shows that of those which
 their own source includes first; the others are compiled here if the change at hand touches them or their source
 (tree.touched_files), and with --all or without git in any case."""
 
@@ -18,6 +18,10 @@ SECONDS_MAX = 240
 # As in meson.build.
 FLAGS = ["-std=c++20", "-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wno-missing-field-initializers", "-Werror",
          "-DMSGPACK_NO_BOOST", '-DATOLL_VERSION="0"']
+# Sources also get the flags of their targets and libraries.
+SOURCE_FLAGS = FLAGS + ["-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-DTOML_HEADER_ONLY=0", '-DATOLL_SOURCE_DIR=""',
+                        '-DATOLL_GOLDEN_DIR=""', "-isystem", "/usr/include/liblzf", "-isystem", "/usr/include/lua5.1",
+                        "-idirafter", "tests/catch3"]
 # A source of a fixed name, so that ccache knows it again.
 NOTHING = os.path.join(os.path.dirname(os.path.abspath(__file__)), "nothing.cc")
 
@@ -53,20 +57,20 @@ def is_shown_by_the_build(root, header):
     return next(includes, "") == '"{}"'.format(header)
 
 
-def headers_to_read(root):
-    headers = tree.files(root, (".h",))
+def files_to_read(root, suffix):
+    paths = tree.files(root, (suffix,))
     if "--all" in sys.argv:
-        return headers
+        return paths
     try:
         touched = {os.path.splitext(path)[0] for path in tree.touched_files(root, tree.CODE)}
     except tree.Skip:
-        return headers
-    return [header for header in headers if header[:-len(".h")] in touched]
+        return paths
+    return [path for path in paths if path.removesuffix(suffix) in touched]
 
 
 def check(root):
     compiler()
-    headers = [header for header in headers_to_read(root) if not is_shown_by_the_build(root, header)]
+    headers = [header for header in files_to_read(root, ".h") if not is_shown_by_the_build(root, header)]
     with tempfile.TemporaryDirectory() as scratch:
         with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
             answers = pool.map(lambda header: compile_alone(root, header, scratch), headers)

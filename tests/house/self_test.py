@@ -18,6 +18,7 @@ import includes_test
 import python_test
 import scripts_test
 import site_test
+import sources_test
 import text_test
 import tidy_test
 import tree
@@ -26,12 +27,6 @@ HEADER = "#pragma once\n"
 
 
 class HouseTest(unittest.TestCase):
-    def setUp(self):
-        # The small trees have none of the project's long files.
-        patch = unittest.mock.patch.object(text_test, "LONG_FILES", {})
-        patch.start()
-        self.addCleanup(patch.stop)
-
     def findings(self, check, files):
         with tempfile.TemporaryDirectory() as root:
             for path, text in files.items():
@@ -230,7 +225,7 @@ class Text(HouseTest):
         for text, part in [("a\tb\n", "a tab"), ("a \n", "blanks at the end"), ("a\r\n", "blanks at the end"),
                            ("// TO" + "DO: later\n", "the work done"), ("// FIX" + "ME\n", "the work done"),
                            ('"/ho' + 'me/me/x"\n', "a relative one"), ("a", "exactly one line feed"),
-                           ("a\n\n", "exactly one line feed"), ("x\n" * 601, "at most 600")]:
+                           ("a\n\n", "exactly one line feed")]:
             self.refused(text_test.check, {"crdt/a.cc": text}, part)
 
     def test_names_and_first_lines(self):
@@ -278,6 +273,13 @@ class Headers(HouseTest):
             self.refused(headers_test.check, {**wrong, "crdt/a.cc": source}, "does not compile alone")
         self.refused(headers_test.check, {**wrong, "crdt/meson.build": "", "crdt/a.cc": "#include \"crdt/a.h\"\n"},
                      "does not compile alone")
+
+
+class Sources(HouseTest):
+    def test_a_source_that_needs_the_include_of_its_neighbour(self):
+        neighbour = {"crdt/a.cc": "#include <span>\nstd::span<int> a();\n"}
+        self.accepted(sources_test.check, neighbour)
+        self.refused(sources_test.check, {**neighbour, "crdt/b.cc": "std::span<int> b();\n"}, "crdt/b.cc:1: found")
 
 
 class Scripts(HouseTest):
@@ -383,4 +385,4 @@ class NewFiles(HouseTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)

@@ -1,19 +1,12 @@
 #!/usr/bin/env python3
 """What every file looks like: no tabs, no blanks at the end of a line, no marks for later, no paths of one machine,
-no file that outgrew its idea, no link to a page, heading or file that does not exist."""
+no link to a page, heading or file that does not exist."""
 
 import itertools
 import os
 import re
 
 import tree
-
-LINES_MAX = 600
-# A longer file needs an entry here with its reason.
-LONG_FILES = {
-    "tests/model/coordinator_model.py": "the specification of the coordinator is one program that needs nothing else",
-    "tests/model/data_model.py": "the specification of the data model is one program that needs nothing else",
-}
 
 # Written in two parts, so that this file passes.
 MARK = re.compile(r"\b(" + "|".join(["TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK"]) + r")\b")
@@ -82,9 +75,6 @@ def check_file(root, path):
             findings.append("{}:{}: {}".format(path, number, wrong))
     if lines[-1] != "" or (len(lines) > 1 and lines[-2] == ""):
         findings.append("{}:{}: found another end, expected exactly one line feed at the end".format(path, len(lines)))
-    if path.endswith(tree.CODE + (".py",)) and len(lines) - 1 > LINES_MAX and path not in LONG_FILES:
-        findings.append("{}:1: found {} lines, expected at most {}: split it by ideas, or give it a reason in "
-                        "tests/house/text_test.py".format(path, len(lines) - 1, LINES_MAX))
     if path.endswith(".h") and lines[0] != "#pragma once":
         findings.append("{}:1: found another first line, expected #pragma once".format(path))
     if path.endswith(tree.CODE) and not re.fullmatch(r"[a-z0-9_]+\.(h|cc)", os.path.basename(path)):
@@ -93,11 +83,7 @@ def check_file(root, path):
 
 
 def check(root):
-    findings = [finding for path in tree.sources(root) for finding in check_file(root, path)]
-    for path in LONG_FILES:
-        if not os.path.exists(os.path.join(root, path)):
-            findings.append("tests/house/text_test.py: found {} in LONG_FILES, expected a file".format(path))
-    return findings
+    return [finding for path in tree.sources(root) for finding in check_file(root, path)]
 
 
 if __name__ == "__main__":

@@ -17,9 +17,7 @@ import tempfile
 import headers_test
 import tree
 
-# Warnings are the build's. Like the build, this reads the declarations of spdlog and fmt without their definitions.
-FLAGS = headers_test.FLAGS + ["-w", "-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", '-DATOLL_SOURCE_DIR=""']
-FLAGS += ["-isystem", "/usr/include/liblzf"]  # The build has this folder from pkg-config.
+FLAGS = headers_test.SOURCE_FLAGS + ["-w"]  # The build reports the warnings.
 FINDING = re.compile(r"^(\S+:\d+):\d+: (?:warning|error): (.*?)(?:,-warnings-as-errors)?(\]?)$", re.M)
 NOT_COMPILED = "clang-diagnostic-error"
 
