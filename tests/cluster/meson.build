@@ -69,7 +69,8 @@ test('cluster region kill, 50 rounds', python,
   timeout: 3600)
 
 # These tests first build their releases from the project's history.
-foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04', '0.5.0': 'From05'}
+foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04', '0.5.0': 'From05', '0.6.0': 'From06',
+                         '0.6.0, stretched': 'StretchedFrom06'}
   test('cluster upgrade from ' + release, python,
     args: [files('upgrade_test.py'), name],
     env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},

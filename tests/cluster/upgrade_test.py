@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Loaded clusters of the releases 0.3.0 to 0.5.0 are upgraded node by node, and no acknowledged write is lost (G14).
+"""Loaded clusters of the releases 0.3.0 to 0.6.0 are upgraded node by node, and no acknowledged write is lost (G14).
 
 A release is built from the project's history, which takes minutes, and is kept in the folder ATOLL_RELEASE_DIR.
-ATOLL_RELEASE (0.3.0), ATOLL_RELEASE_0_4 and ATOLL_RELEASE_0_5 name the `atoll` of a build that exists already."""
+ATOLL_RELEASE (0.3.0) and ATOLL_RELEASE_0_4 to ATOLL_RELEASE_0_6 name the `atoll` of a build that exists already."""
 
 import os
 import shutil
@@ -12,9 +12,9 @@ from pathlib import Path
 from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
 from continuous_backup_test import FollowerTest, now_ms
 from resp_client import Client, Error
-from upgrade_programs import Counting, Expiring, Queueing, Ranking, Streaming, await_progress
+from upgrade_programs import Counting, Expiring, Program, Queueing, Ranking, Streaming, await_progress
 
-RELEASE, RELEASE_0_4, RELEASE_0_5 = "4c28141", "6e10b7d8", "223cec8c"
+RELEASE, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6 = "4c28141", "6e10b7d8", "223cec8c", "ed3acfc3"
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 COUNT_IN_SCRIPT = "return redis.call('hincrby', KEYS[1], 'n', 1)"
 STORED = [(("SET", "string", "value", "EX", 100_000), ("GET", "string"), b"value"),
@@ -28,6 +28,8 @@ STORED += [(("SET", key, "mine"), ("GET", key), b"mine")
 STORED_0_4 = [(("RPUSH", "list", *range(2000)), ("LINDEX", "list", -1), b"1999"),
               (("ZADD", "board", 2.5, "a", 1, "b"), ("ZRANGE", "board", 0, -1), [b"b", b"a"]),
               (("INCRBYFLOAT", "decimal", 0.25), ("GET", "decimal"), b"0.25")]
+STORED_0_6 = [(("SETRANGE", "extents", 2_000_000, "end"), ("GETRANGE", "extents", -4, -1), b"\0end"),
+              (("PFADD", "sketch", "a", "b", "c"), ("PFCOUNT", "sketch"), 3)]
 
 
 def released_atoll():
@@ -51,10 +53,12 @@ class Upgrade:
     """The upgrade from one release. A subclass names the release, its data format, and what to store beforehand."""
 
     cluster_options = []
+    layout = {"regions": "eu,us"}
+    order = ("us-1", "eu-1", "eu-2", "us-2", "us-3", "eu-3")
 
     def test_release_is_upgraded_node_by_node_under_load_g14(self):
         old = self.release()
-        self.cluster = Cluster(regions="eu,us", program=old)
+        self.cluster = Cluster(**self.layout, program=old)
         self.cluster.placement += self.cluster_options
         with self.cluster:
             self.store()
@@ -99,11 +103,11 @@ class Upgrade:
 
         restart("eu-1", ATOLL)
         restart("eu-1", old)  # A node can go back until all nodes have been upgraded.
-        for node in ("us-1", "eu-1", "eu-2", "us-2", "us-3"):
+        for node in self.order[:-1]:
             restart(node, ATOLL)
         self.assertEqual(self.formats(), {self.format})
-        self.await_last_node("eu-3")
-        restart("eu-3", ATOLL)
+        self.await_last_node(self.order[-1])
+        restart(self.order[-1], ATOLL)
         wait_until("all nodes have a newer format", lambda: min(self.formats()) > self.format)
         restart("us-1", ATOLL)
 
@@ -267,6 +271,25 @@ class From05(Upgrade, FollowerTest):
         self.assert_follows()
         self.assert_same(self.export_at(self.began_ms), self.at_the_beginning)
         self.cluster.run("backup", "verify", str(self.folder))
+
+
+class From06(Upgrade, ClusterTest):
+    format, stored = 15, STORED + STORED_0_4 + STORED_0_6
+
+    def release(self) -> str:
+        return os.environ.get("ATOLL_RELEASE_0_6") or build_release(RELEASE_0_6)
+
+    def check_refused(self, process: subprocess.Popen) -> None:
+        self.assertIn("version 0.6.0 reads formats up to 15: install version", process.communicate(timeout=60)[1])
+
+    def programs_in(self, region: str, ports: list[int]) -> list[Program]:
+        return [*super().programs_in(region, ports), *programs_of_0_4(region, ports),
+                Streaming(ports, region + ":events")]
+
+
+class StretchedFrom06(From06):
+    layout = {"sites": "eu,us,ap", "nodes": [2, 2, 1]}
+    order = ("us-1", "eu-1", "ap-1", "us-2", "eu-2")
 
 
 if __name__ == "__main__":
