@@ -34,6 +34,7 @@ yield_args = ['-n', '19']
 
 # Tests that take minutes each, or need the npm registry, are in the suite long. It runs when it is named, or with
 # --setup long. The suite check holds the checks for contributors: tools/check runs them, and tools/test does not.
+# default_tier.txt chooses the tests that tools/test runs without options.
 add_test_setup('default', is_default: true, exclude_suites: ['long'])
 add_test_setup('long')
 
@@ -60,4 +61,7 @@ subdir('packages')
 subdir('containers')
 subdir('cluster')
 subdir('console')
-subdir('bench')
+# Nobody should measure the quick profile.
+if not quick
+  subdir('bench')
+endif

@@ -11,7 +11,7 @@ export CCACHE_NOHASHDIR="${CCACHE_NOHASHDIR:-1}"
 export CCACHE_PCH_EXTSUM=1 # tools/quick/precompile.py writes the checksums.
 export CCACHE_SLOPPINESS="${CCACHE_SLOPPINESS:-pch_defines,time_macros,include_file_mtime,include_file_ctime}"
 
-# Contributors and CI get all warnings, as errors. A build folder keeps these options until tools/quickstart resets them.
+# Contributors and CI get all warnings, as errors. A build folder keeps these options.
 # shellcheck disable=SC2034
 readonly STRICT=(-Dwarning_level=3 -Dwerror=true) LENIENT=(-Dwarning_level=0 -Dwerror=false)
 
@@ -68,6 +68,46 @@ step() {
   return "$status"
 }
 
+# Prints the compiler of the quick profile: a Clang of version 19 or later that can use this system's C++ library.
+quick_compiler() {
+  local compiler
+  for compiler in clang++-19 clang++; do
+    if "$compiler" -std=c++20 -x c++ -fsyntax-only - 2>/dev/null <<<$'#include <span>\nstatic_assert(__clang_major__ >= 19);'; then
+      if command -v ccache >/dev/null; then say "ccache $compiler"; else say "$compiler"; fi
+      return 0
+    fi
+  done
+  return 1
+}
+
+is_quick() { grep -qs ATOLL_QUICK_PROFILE "$1/build.ninja"; }
+
+# build_folder PROFILE: prints the folder for the profile quick or optimized. A real folder `build` serves for both,
+# because no link can take its place. Without a suitable Clang, or with a compiler of the user's choice, both are optimized.
+build_folder() {
+  if [[ -d $ROOT/build && ! -L $ROOT/build ]]; then
+    if [[ $1 == optimized ]] && is_quick "$ROOT/build"; then
+      fail "found the quick profile in the folder $ROOT/build, expected an optimized build; remove that folder"
+    fi
+    say "$ROOT/build"
+  elif [[ $1 == quick && -z ${CXX:-} ]] && quick_compiler >/dev/null; then
+    say "$ROOT/build-quick"
+  else
+    say "$ROOT/build-optimized"
+  fi
+}
+
+# link_build BUILD_DIR: makes build/atoll and build/atolld the programs of that folder.
+link_build() { [[ $1 == "$ROOT/build" ]] || ln -sfnT "${1##*/}" "$ROOT/build"; }
+
+say_profile() {
+  if is_quick "$1"; then
+    say "==> profile: quick, in ${1##*/}. For measurements and production, run tools/quickstart --optimized"
+  else
+    say "==> profile: optimized, in ${1##*/}"
+  fi
+}
+
 # configure BUILD_DIR OPTION...: sets the build folder up, or gives an existing folder these options. If that fails, the
 # folder keeps its earlier options. A new folder compiles files in batches, which shortens the first build.
 configure() {
@@ -77,7 +117,11 @@ configure() {
     meson setup --reconfigure "$dir" "$ROOT" "$@"
   else
     rm -rf "$dir/meson-private" # A failed setup leaves its options there.
-    meson setup "$dir" "$ROOT" -Dbatch=true "$@"
+    if [[ $dir == "$ROOT/build-quick" ]]; then
+      CXX="$(quick_compiler)" meson setup "$dir" "$ROOT" -Dbatch=true -Dprofile=quick "$@"
+    else
+      meson setup "$dir" "$ROOT" -Dbatch=true "$@"
+    fi
   fi
 }
 

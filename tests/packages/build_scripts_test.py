@@ -65,6 +65,19 @@ class BuildScripts(unittest.TestCase):
         listed = done.stdout.partition("with their headers:\n")[2].partition("\n\n")[0]
         self.assertEqual(sorted(line.split()[0] for line in listed.splitlines()), ["liburing", "libzstd", "lmdb"])
 
+    def test_each_test_belongs_to_exactly_one_run(self) -> None:
+        def names(*options: str) -> list[str]:
+            done = run(SOURCE / "tools/select_tests.py", self.build, *options)
+            self.expect(0, done)
+            return done.stdout.splitlines()
+
+        self.expect(0, self.configure("-Dtests=true"))
+        tests = json.loads((self.build / "meson-info/intro-tests.json").read_text())
+        self.assertCountEqual(names() + names("--tier=remaining"), names("--tier=full"))
+        parts = [names("--tier=full", "--long", "--part=" + part) for part in ("cluster", "other")]
+        self.assertCountEqual(sum(parts, names("--suite=check")), {test["name"] for test in tests})
+        self.expect(1, run(SOURCE / "tools/select_tests.py", self.build, "--name=node kill"), "cluster node kill")
+
     def test_a_failed_configuration_leaves_no_option_behind(self) -> None:
         self.expect(1, self.configure("-Dtests=true", "-Dwerror=true", lmdb=None))
         self.expect(0, self.configure("-Dtests=false", catch2=None))
@@ -74,29 +87,63 @@ class BuildScripts(unittest.TestCase):
         self.assertEqual((self.option("tests"), self.option("werror")), (False, False))
 
 
-class SecondAttempts(unittest.TestCase):
+class Stubbed(unittest.TestCase):
     """The scripts run in a copy, in which stubs replace the programs that install, build and start Atoll."""
 
     def setUp(self) -> None:
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="atoll scripts "))).resolve()
-        for name in ("tools", "build"):
+        for name in ("tools", "stubs"):
             (self.root / name).mkdir()
-        for name in ("packages", "quickstart", "steps.sh"):
+        for name in ("build", "packages", "quickstart", "steps.sh"):
             shutil.copy(SOURCE / "tools" / name, self.root / "tools")
-        for name in ("apt-get", "dpkg", "dpkg-query", "meson", "ninja"):
+        for name in ("apt-get", "dpkg", "dpkg-query", "apt-cache", "clang++-19"):
             self.stub(name, "")
+        self.stub("clang++", "exit 1")
+        self.stub("meson", 'echo "$*" >options; test "$2" = --reconfigure && exit; mkdir -p "$2"\n'
+                  'case $* in *profile=quick*) echo ATOLL_QUICK_PROFILE ;; esac >"$2/build.ninja"')
+        self.stub("ninja", 'cp stubs/atoll "$4"')
         self.stub("sudo", 'shift; exec "$@"')
         self.stub("atoll", 'echo "called with $# words: $*"')
 
     def stub(self, name: str, script: str) -> None:
-        (self.root / "build" / name).write_text(f"#!/bin/sh\ncd '{self.root}'\n{script}\n")
-        (self.root / "build" / name).chmod(0o755)
+        (self.root / "stubs" / name).write_text(f"#!/bin/sh\ncd '{self.root}'\n{script}\n")
+        (self.root / "stubs" / name).chmod(0o755)
 
     def shell(self, command: str, status: int = 0) -> str:
-        done = run("env", "-C", self.root, "bash", "-ec", command, PATH=f"{self.root}/build:{os.environ['PATH']}")
+        done = run("env", "-C", self.root, "bash", "-ec", command, CXX="",
+                   PATH=f"{self.root}/stubs:{os.environ['PATH']}")
         self.assertEqual(done.returncode, status, done.stdout)
         return done.stdout
 
+
+class Profiles(Stubbed):
+    def test_each_profile_has_a_folder_that_keeps_its_options(self) -> None:
+        for option, profile in (("", "quick"), ("--optimized", "optimized"), ("", "quick")):
+            self.assertIn("profile: " + profile, self.shell("tools/quickstart " + option))
+            self.assertEqual(os.readlink(self.root / "build"), "build-" + profile)
+        self.assertNotIn(" -D", (self.root / "options").read_text())
+
+    def test_another_profile_restarts_the_cluster(self) -> None:
+        self.shell("tools/quickstart; mkdir .atoll-dev; touch .atoll-dev/topology.toml")
+        self.assertNotIn("words: dev down", self.shell("tools/quickstart"))
+        self.assertIn("words: dev down --dir", self.shell("tools/quickstart --optimized"))
+
+    def test_without_clang_the_build_is_optimized(self) -> None:
+        self.stub("clang++-19", "exit 1")
+        self.assertIn("profile: optimized, in build-optimized", self.shell("tools/quickstart"))
+
+    def test_an_existing_folder_is_used(self) -> None:
+        self.assertIn("profile: optimized, in build\n", self.shell("meson setup build; tools/quickstart"))
+
+    def test_optional_packages_that_cannot_be_installed_stop_nothing(self) -> None:
+        self.stub("dpkg-query", "case $* in *clang* | *php-cli) ;; *) printf installed ;; esac")
+        self.stub("apt-get", "touch asked; exit 100")
+        self.shell("tools/packages basic; test ! -e asked")
+        self.assertIn("recommends php-cli\n", self.shell("tools/packages test"))
+        self.shell("tools/packages check", status=100)
+
+
+class SecondAttempts(Stubbed):
     def test_an_interrupted_installation_is_completed(self) -> None:
         self.stub("dpkg", "case $* in --audit) echo unpacked ;; *--configure*) touch configured; exit 1 ;; esac")
         self.stub("apt-get", "case $* in *--fix-broken*) mv configured whole ;; *meson*) test -e whole ;; esac")

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Both commands of the README in a bare Debian 13, on a copy of the source files that git tracks."""
+"""Both commands of the README in a bare Debian 13, on a copy of the source files that git tracks. The tests run as
+an ordinary user without a network."""
 
 import shutil
 import subprocess
@@ -23,8 +24,11 @@ tools/quickstart
 build/atoll set greeting hello --region eu -t .atoll-dev/topology.toml
 build/atoll digest --wait 60 -t .atoll-dev/topology.toml
 test "$(build/atoll get greeting --region ap -t .atoll-dev/topology.toml)" = hello
-tools/test
 build/atoll dev down --wipe
+apt-get install -y --no-install-recommends iproute2
+useradd --create-home newcomer
+chown -R newcomer .
+unshare --net sh -ec 'ip link set lo up; runuser -u newcomer tools/test'
 """
 
 

@@ -33,7 +33,7 @@ TEST_CASE(
     "simulator: fixed seeds, no guarantee is broken and a second run is the same"
     " (hazard 1, hazard 7, hazard 8, hazard 11, hazard 20, hazard 25, hazard 40, hazard 45,"
     " hazard 53, G1, G3, G4, G7, G12, G13)",
-    "[sim]") {
+    "[sim][fixed-seeds]") {
   for (uint64_t seed = 1; seed <= 25; ++seed) run_clean(seed, true);
 }
 
