@@ -23,6 +23,7 @@ import sys
 import time
 from typing import Callable, Iterator, NamedTuple
 
+from optimized import optimized_build
 from servers import say, wait_for, write_into
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
@@ -183,7 +184,7 @@ def table(results: dict[tuple[str, str], list[Figures]]) -> Iterator[str]:
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--rate", type=int, default=500, help="the requests of each client in a second")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of events")

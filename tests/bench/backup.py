@@ -23,6 +23,8 @@ import tempfile
 import time
 from typing import Any, Iterator
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from clear_hold import cluster  # noqa: E402
 from resp_client import Client  # noqa: E402
@@ -160,7 +162,7 @@ class Bench:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--keys", type=int, default=200_000)
     parser.add_argument("--memory-keys", type=int, default=1_000_000)
     parser.add_argument("--seconds", type=int, default=10, help="of each measurement of latency")

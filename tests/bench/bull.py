@@ -15,6 +15,7 @@ import subprocess
 import sys
 
 import servers
+from optimized import optimized_build
 from valkey_compare import program
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
@@ -38,7 +39,7 @@ def measure(system: servers.System, folder: str, load: str, jobs: int, concurren
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
     parser.add_argument("--library", choices=["bullmq", "bull"], default="bullmq")
     parser.add_argument("--jobs", type=int, default=10_000)

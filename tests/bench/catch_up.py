@@ -13,10 +13,12 @@ import re
 import subprocess
 import tempfile
 
+from optimized import optimized_build
+
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--keys", type=int, default=50_000)
     parser.add_argument("--rate", type=int, default=400)
     parser.add_argument("--seconds", type=int, default=15)

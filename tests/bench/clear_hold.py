@@ -14,6 +14,8 @@ import tempfile
 import threading
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from resp_client import Client  # noqa: E402
 
@@ -84,7 +86,7 @@ def wait_until_gone(atoll, directory):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--members", type=int, default=200000)
     parser.add_argument("--base-port", type=int, default=21000)
     parser.add_argument("--dir")

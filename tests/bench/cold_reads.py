@@ -16,6 +16,7 @@ import sys
 from pathlib import Path
 from typing import Iterator
 
+from optimized import optimized_build
 from paced_load import Request, percentile, run_paced
 from servers import Client, System, atoll, say
 
@@ -67,7 +68,7 @@ def evict(system: System) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--memory-megabytes", type=int, default=128, help="of each node")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=3, help="of each measurement")

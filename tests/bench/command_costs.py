@@ -23,6 +23,7 @@ import time
 from collections import Counter
 from typing import Any, Callable, Iterator, NamedTuple, Sequence
 
+from optimized import optimized_build
 from servers import System, atoll
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
@@ -281,7 +282,7 @@ def open_bench(arguments: argparse.Namespace, port_offset: int) -> Iterator[Benc
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--only", default="", help="a regular expression for the growth, a blank and the case")
     parser.add_argument("--items", type=int, nargs=2, default=[10_000, 100_000], help="the two sizes")
     parser.add_argument("--all-variants", action="store_true", help="vary the linear cases too, which takes long")

@@ -15,6 +15,8 @@ import sys
 import tempfile
 import time
 
+from optimized import optimized_build
+
 WRITES_MAX = 200_000
 PIPELINE_BYTES = 256 << 10
 
@@ -50,7 +52,7 @@ def rate(arguments, compresses, portions):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--sizes", default="100,1000,100000", help="of the values, in bytes")
     parser.add_argument("--megabytes", type=int, default=256, help="written in each round, in at most 200,000 values")
     parser.add_argument("--rounds", type=int, default=3)

@@ -11,6 +11,7 @@ import statistics
 import sys
 import time
 
+from optimized import optimized_build
 from servers import atoll
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
@@ -45,7 +46,7 @@ def microseconds(client: Client, question: str, size: int) -> float:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--members", type=int, default=1_000_000, help="of the large collections")
     parser.add_argument("--calls", type=int, default=2000, help="of each command for each size")
     parser.add_argument("--base-port", type=int, default=22000)

@@ -16,6 +16,8 @@ import statistics
 import subprocess
 import tempfile
 
+from optimized import optimized_build
+
 CONNECTIONS = "50"
 PORTS_FROM = 21000
 HTTP_OFFSET = 1000  # from a node's Redis port
@@ -71,7 +73,7 @@ def rate(printed: str) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--requests", type=int, default=50_000)
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()

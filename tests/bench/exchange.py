@@ -32,6 +32,8 @@ import threading
 import time
 from typing import Callable, Iterable, NamedTuple
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from resp_client import Client  # noqa: E402
 
@@ -408,7 +410,7 @@ def measure(options: argparse.Namespace, parts: set[str]) -> Iterable[Row]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build", help="folder with atoll and atolld")
+    parser.add_argument("--build", default="build", type=optimized_build, help="folder with atoll and atolld")
     parser.add_argument("--keys", type=int, default=300_000, help="strings of 96 bytes, except in restarts")
     parts = ["changed", "clients", "lost", "restarts"]
     parser.add_argument("--only", action="append", choices=parts, help="may be repeated; default: all parts")

@@ -13,6 +13,8 @@ import sys
 import tempfile
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from clear_hold import cluster  # noqa: E402
 
@@ -49,7 +51,7 @@ def waiting(options, topology):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--rate", type=int, default=1000)
     parser.add_argument("--seconds", type=int, default=30)

@@ -16,6 +16,8 @@ import tempfile
 import threading
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from resp_client import Client  # noqa: E402
 
@@ -112,7 +114,7 @@ def queue(port: int, count: int) -> tuple[float, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--live", type=int, default=100_000)
     parser.add_argument("--gone", type=int, default=1_000_000)
     parser.add_argument("--queue", type=int, default=1_000_000)

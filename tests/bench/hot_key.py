@@ -12,6 +12,8 @@ import random
 import sys
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from cluster import Cluster  # noqa: E402
 from resp_client import Client  # noqa: E402
@@ -42,4 +44,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    optimized_build()
     sys.exit(main())

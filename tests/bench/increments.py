@@ -22,6 +22,8 @@ import sys
 import tempfile
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from backup import Pipeline  # noqa: E402
 
@@ -85,7 +87,7 @@ class Subject:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--keys", type=int, nargs=2, default=[100_000, 1_000_000])
     parser.add_argument("--base-port", type=int, default=21000)
     parser.add_argument("--dir")

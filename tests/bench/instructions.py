@@ -62,7 +62,7 @@ def main() -> int:
             sys.exit('{}: found "{}", expected a case and four limits; see --help'.format(args.file, " ".join(line)))
     bench = args.build / "tests" / "bench" / "request_bench"
     if not bench.exists():
-        sys.exit("{}: not found; build it with ninja -C {}".format(bench, args.build))
+        sys.exit("{}: not found; build it with tools/build --optimized tests/bench/request_bench".format(bench))
     status = 0
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         for line, figures in zip(lines, pool.map(lambda one: of_one(bench, one), lines)):

@@ -14,6 +14,8 @@ import subprocess
 import tempfile
 import time
 
+from optimized import optimized_build
+
 SET = b"*3\r\n$3\r\nSET\r\n$5\r\nprobe\r\n$1\r\nx\r\n"
 
 
@@ -41,7 +43,7 @@ def anonymous_mib(node, dev):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--base-port", type=int, default=22000)

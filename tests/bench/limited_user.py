@@ -13,6 +13,8 @@ import statistics
 import sys
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from cluster import Cluster  # noqa: E402
 from limited_users import Users  # noqa: E402
@@ -76,4 +78,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    optimized_build()
     sys.exit(main())

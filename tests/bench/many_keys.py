@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import Callable, Iterator
 
 from kept_node import PARTITIONS, KeptNode
+from optimized import optimized_build
 from paced_load import Request, percentile, run_paced
 from servers import Client, cpu_seconds, say, write_into
 
@@ -210,7 +211,7 @@ def table(sizes: list[int], columns: list[Figures]) -> list[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--keys", default="5000000,50000000", help="multiples of 100,000")
     parser.add_argument("--shrink", type=int, default=1, choices=[1, 2, 4, 8, 16, 32],
                         help="divide the memtable and the partitions by this, for a scale model with fewer keys")

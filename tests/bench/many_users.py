@@ -17,6 +17,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Callable
 
+from optimized import optimized_build
+
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "cluster"))
 from cluster import Cluster, wait_until  # noqa: E402
 from resp_client import Client  # noqa: E402
@@ -80,6 +82,7 @@ def run(cluster: Any, users: int, rounds: int) -> None:
 
 
 if __name__ == "__main__":
+    optimized_build()
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--users", type=int, default=10_000)
     parser.add_argument("--rounds", type=int, default=7)

@@ -15,6 +15,8 @@ import sys
 import tempfile
 import time
 
+from optimized import optimized_build
+
 FILE_BYTES = 16 << 20
 RECORD = b"r" * 512
 
@@ -59,7 +61,7 @@ def one_write(atoll, topology, seconds):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=2)
     parser.add_argument("--base-port", type=int, default=22000)

@@ -13,6 +13,7 @@ import sys
 import time
 from typing import Callable
 
+from optimized import optimized_build
 from redis_compare import atoll
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
@@ -88,7 +89,7 @@ def compare_queues(client: Client, items: int, calls: int) -> float:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--members", type=int, default=1_000_000, help="of the large collections")
     parser.add_argument("--calls", type=int, default=2000, help="of each command for each size")
     parser.add_argument("--only", choices=list(QUESTIONS), help="measure one type")

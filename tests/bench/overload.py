@@ -22,6 +22,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Dict, NamedTuple
 
+from optimized import optimized_build
 from servers import Client, say
 
 from cluster import Cluster, insist, wait_until  # The module servers has added its folder to the path.
@@ -127,7 +128,7 @@ class Bench:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--seconds", type=float, default=4, help="the duration of each moderate load")
     parser.add_argument("--loads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
     parser.add_argument("--fast-links", action="store_true", help="let the processors limit the writes, too")

@@ -20,6 +20,7 @@ import tempfile
 import time
 from typing import Callable, NamedTuple, Sequence
 
+from optimized import optimized_build
 from servers import Client, atoll, say
 
 VALUE_BYTES = 10_000
@@ -142,7 +143,7 @@ def describe(tails: Sequence[Tail]) -> dict[str, str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--megabytes", type=int, default=1000, help="the size of the data")
     parser.add_argument("--rate", type=int, default=1000, help="requests a second")
     parser.add_argument("--rounds", type=int, default=6, help="of five seconds each")

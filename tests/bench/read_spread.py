@@ -10,6 +10,8 @@ import contextlib
 import os
 import sys
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from cluster import Cluster, insist, wait_until  # noqa: E402
 from resp_client import Client  # noqa: E402
@@ -58,4 +60,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    optimized_build()
     sys.exit(main())

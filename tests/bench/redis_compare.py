@@ -19,6 +19,7 @@ import shutil
 import statistics
 import subprocess
 
+from optimized import optimized_build
 from servers import atoll, cpu_seconds, redis_server, say, seconds_to_converge
 
 TESTS = ("set", "get", "incr")
@@ -57,7 +58,7 @@ def running_already(text):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--requests", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=3, help="the median of so many runs counts")
     parser.add_argument("--only", action="append", help="a part of a system's name; Redis runs in any case")

@@ -19,6 +19,8 @@ import subprocess
 import sys
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from cluster import Cluster  # noqa: E402
 from imports import IMPORT_MARK, Follower, Redis, Writer, content  # noqa: E402
@@ -77,7 +79,7 @@ def follow(atoll: str) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--keys", type=int, default=50_000)
     parser.add_argument("--only", choices=["growth", "follow"])
     options = parser.parse_args()

@@ -16,6 +16,7 @@ import threading
 import time
 from typing import Iterator
 
+from optimized import optimized_build
 from servers import Client, wait_for
 
 from cluster import Cluster  # The module servers has added its folder to the path.
@@ -83,7 +84,7 @@ def measure(build: str, down_seconds: float) -> list[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--down-seconds", type=float, nargs="+", default=[5, 20], help="one for each restart")
     options = parser.parse_args()
     print("| Outage | Slowest write before the outage | Slowest write at another node | Slowest write at the returned "

@@ -17,6 +17,8 @@ import subprocess
 import sys
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from cluster import Cluster, wait_until  # noqa: E402
 from resp_client import Client, Error  # noqa: E402
@@ -124,4 +126,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    optimized_build()
     sys.exit(main())

@@ -16,6 +16,7 @@ import subprocess
 import sys
 import time
 
+from optimized import optimized_build
 from servers import Client, atoll, redis_server
 
 CLIENTS, REQUESTS, WAIT_MS_MAX = 8, 4000, 50
@@ -95,7 +96,7 @@ def measure_waits(port, nodes):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--nodes", default="1,3", help="the sizes of the rings")
     parser.add_argument("--base-port", type=int, default=22000)

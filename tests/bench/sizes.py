@@ -16,6 +16,7 @@ import tempfile
 import urllib.request
 from pathlib import Path
 
+from optimized import optimized_build
 from servers import Client, System, atoll, seconds_to_converge
 
 HTTP_PORT_OFFSET, PIPELINE, NODES = 1000, 100, 3
@@ -87,7 +88,7 @@ def measure_balance(build: str) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--base-port", type=int, default=21000)
     options = parser.parse_args()
     measure_balance(options.build)

@@ -11,6 +11,8 @@ import socket
 import sys
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from cluster import Cluster  # noqa: E402
 from http_node import Node  # noqa: E402
@@ -53,4 +55,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    optimized_build()
     main()

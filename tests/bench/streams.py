@@ -10,6 +10,7 @@ import argparse
 import statistics
 import sys
 
+from optimized import optimized_build
 from ordered_types import RATIO_MAX, Client, call, microseconds
 from redis_compare import atoll
 
@@ -35,7 +36,7 @@ def fill(client: Client, key: str, entries: int, kept: int) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--entries", type=int, default=1_000_000, help="added to each of the old streams")
     parser.add_argument("--calls", type=int, default=1000, help="of each command for each stream")
     parser.add_argument("--base-port", type=int, default=22000)

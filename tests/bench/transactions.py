@@ -10,6 +10,8 @@ import sys
 import threading
 import time
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 
 from cluster import Cluster, wait_until  # noqa: E402
@@ -46,4 +48,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    optimized_build()
     main()

@@ -27,6 +27,7 @@ import statistics
 import subprocess
 from typing import Callable, NamedTuple, Optional, Sequence, TypeVar
 
+from optimized import optimized_build
 from paced_load import Request, Tail, describe, explain_tail, percentile, summary
 from servers import Client, System, atoll, cpu_seconds, redis_server, say, seconds_to_converge, write_into
 from ports import CLUSTER_PORT_OFFSET  # The module servers has added its folder to the path.
@@ -243,7 +244,7 @@ def throughput_table(options: argparse.Namespace) -> list[list[str]]:
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--baseline", metavar="BUILD", help="the programs of Atoll 0.4 or later, which take part too")
     parser.add_argument("--quick", action="store_true", help="about five minutes: one start, three rounds, only the "
                         "throughput of three nodes with small values, and shorter latency runs without the baseline")

@@ -21,6 +21,8 @@ import threading
 import time
 from typing import Any, Callable, List
 
+from optimized import optimized_build
+
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 import ports  # noqa: E402
 from cluster import Cluster, wait_until  # noqa: E402
@@ -170,7 +172,7 @@ class Bench:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--megabytes", type=int, default=2000)
     parser.add_argument("--value-bytes", type=int, default=1000)
     parser.add_argument("--nodes", type=int, default=3, help="in each region")

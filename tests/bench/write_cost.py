@@ -12,6 +12,7 @@ import functools
 import statistics
 import time
 
+from optimized import optimized_build
 from servers import System, atoll, cpu_seconds
 from valkey_compare import SET, Row, Setup, fill, run_load, take_turns
 
@@ -33,7 +34,7 @@ def own_mebibytes(pid: int) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--baseline", metavar="BUILD", help="the programs of another version, which take part too")
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
     parser.add_argument("--rounds", type=int, default=8)
