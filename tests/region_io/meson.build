@@ -35,7 +35,7 @@ shell_exe = executable('atolld_shell', objects: atolld_main_lib.extract_all_obje
 daemon_rig_lib = static_library('daemon_rig', 'child_process.cc', 'daemon_rig.cc', include_directories: root_inc,
   dependencies: [transport_rig_dep, topology_dep, catch2_dep, unoptimized_dep], override_options: batch_options)
 daemon_rig_dep = declare_dependency(link_with: daemon_rig_lib, dependencies: [transport_rig_dep, topology_dep])
-shell_test = executable('shell_test', 'shell_test.cc',
+shell_test = executable('shell_test', 'shell_test.cc', link_with: build_info_lib,
   dependencies: [daemon_rig_dep, request_dep, json_dep, catch_main_dep])
 daemon_refusals_test = executable('daemon_refusals_test', 'daemon_refusals_test.cc',
   dependencies: [daemon_rig_dep, catch_main_dep])

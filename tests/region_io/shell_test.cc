@@ -19,6 +19,7 @@
 #include <sstream>
 #include <thread>
 
+#include "region/io/os/build_info.h"
 #include "region/request/request_revision.h"
 #include "tests/region_io/daemon_rig.h"
 #include "tests/region_io/test_client.h"
@@ -296,6 +297,9 @@ TEST_CASE("daemon shell: --log-json, every line is an object with its fields", "
   std::istringstream lines(process->output());
   std::vector<nlohmann::json> parsed;
   for (std::string line; std::getline(lines, line);) parsed.push_back(nlohmann::json::parse(line));
+  const size_t profile_lines =
+      std::erase_if(parsed, [](const nlohmann::json& line) { return line["event"] == "slow build"; });
+  CHECK(profile_lines == (atolldb::region::profile_warning().empty() ? 0U : 1U));
   REQUIRE(parsed.size() == 7);
   CHECK(parsed[0]["event"] == "starting");
   CHECK(parsed[0]["node"] == "a-1");
