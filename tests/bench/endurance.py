@@ -34,6 +34,7 @@ from endurance_plot import plot
 from endurance_sampler import MIB, Sampler
 from endurance_verdict import CYCLES, PHASES, Run, judge
 from lag_probe import PARTITIONS, LagProbe
+from optimized import optimized_build
 from pipelined_load import FULL_SPEED, PipelinedLoad
 from servers import say
 
@@ -180,7 +181,7 @@ def measure(build: str, seconds: float, rate: float, out: Path) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--minutes", type=float, default=20, help="the length of the run (default: 20)")
     parser.add_argument("--rate", type=float, default=0, help="commands a second, instead of 70 %% of the capacity")
     parser.add_argument("--out", type=Path, default="build/endurance", help="the folder for samples, plot and logs")

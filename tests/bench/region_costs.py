@@ -25,6 +25,7 @@ import time
 from typing import Iterator, NamedTuple
 
 from lag_probe import LagProbe
+from optimized import optimized_build
 from pipelined_load import FULL_SPEED, Pipeline, PipelinedLoad, random_value
 from servers import Client, cpu_seconds, say
 
@@ -184,7 +185,7 @@ def new(options: argparse.Namespace) -> Iterator[Figure]:
 def main() -> int:
     parts = {part.__name__: part for part in (writes, lag, cut, new)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default="build")
+    parser.add_argument("--build", default="build", type=optimized_build)
     parser.add_argument("--only", choices=list(parts), action="append")
     parser.add_argument("--rounds", type=int, default=3, help="each cost is the median of this many rounds")
     parser.add_argument("--seconds", type=int, default=30, help="the length of the part `lag`")
