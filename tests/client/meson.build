@@ -2,7 +2,7 @@ client_test = executable('client_test',
   'client_test.cc', 'core_faults_test.cc', 'core_links_test.cc', 'core_receipts_test.cc', 'core_sessions_test.cc', 'core_test.cc',
   'distance_test.cc', 'histogram_test.cc', 'learned_topology_test.cc', 'links_test.cc', 'request_codec_test.cc', 'session_test.cc',
   '../wan/name_server.cc',
-  dependencies: [pch['test'], client_dep, request_dep, zmq_dep, catch_optimized_dep],
+  dependencies: [pch['base'], client_dep, request_dep, zmq_dep, catch_optimized_dep],
   cpp_args: ['-DATOLL_SLOW_CHECKS'],
   override_options: batch_options)
 foreach name, files : {
