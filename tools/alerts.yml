@@ -1,4 +1,4 @@
-# Alert rules for Prometheus; docs/operations/troubleshooting.md#alerts explains each rule. The packages install the manual in
+# Alert rules for Prometheus; docs/operations/alerts.md explains each rule. The packages install the manual in
 # /usr/share/doc/atoll-server.
 # critical: clients see errors, or one more fault can lose data. warning: handle the alert the same day.
 # info: the state is normal for some applications.
@@ -12,7 +12,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} does not answer'
       action: 'Read the last lines of its log, and start the node. Replace the machine if it is gone for good. See
-        docs/operations/troubleshooting.md#atollnodedown.'
+        docs/operations/alerts.md#atollnodedown.'
 
   - alert: AtollNotReady
     expr: atoll_ready == 0
@@ -21,14 +21,14 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} is not a voting member, or has partitions without a coordinator'
       action: 'Start the nodes that `atoll status` names. A node that is resyncing becomes ready without help. See
-        docs/operations/troubleshooting.md#atollnotready.'
+        docs/operations/alerts.md#atollnotready.'
 
   - alert: AtollDiskFull
     expr: atoll_disk_full == 1
     labels: {severity: critical}
     annotations:
       summary: 'The disk of node {{ $labels.instance }} is full, and the node rejects writes'
-      action: 'Enlarge the disk, add a node or delete data. See docs/operations/troubleshooting.md#atolldiskfull.'
+      action: 'Enlarge the disk, add a node or delete data. See docs/operations/alerts.md#atolldiskfull.'
 
   - alert: AtollNoReserve
     expr: atoll_has_reserve == 0
@@ -37,7 +37,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} has no disk space even for deletes'
       action: 'Remove the files that other programs have written to its disk, or enlarge the disk. See
-        docs/operations/troubleshooting.md#atollnoreserve.'
+        docs/operations/alerts.md#atollnoreserve.'
 
   # `atoll status` and the log warn at the same limits.
   - alert: AtollDiskFillsUp
@@ -45,7 +45,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'The disk of node {{ $labels.instance }} has {{ $value | humanizePercentage }} of free space'
-      action: 'Enlarge the disk or add a node before the node rejects writes. See docs/operations/troubleshooting.md#atolldiskfillsup.'
+      action: 'Enlarge the disk or add a node before the node rejects writes. See docs/operations/alerts.md#atolldiskfillsup.'
 
   - alert: AtollClockOff
     expr: abs(atoll_clock_ahead_seconds) > 10
@@ -54,7 +54,7 @@ groups:
     annotations:
       summary: 'The clock of node {{ $labels.instance }} is off by {{ $value | humanizeDuration }}'
       action: 'Check NTP on that machine. A wrong clock shifts expiry times and changes which concurrent write wins. See
-        docs/operations/troubleshooting.md#atollclockoff.'
+        docs/operations/alerts.md#atollclockoff.'
 
   - alert: AtollPeersSilent
     expr: atoll_peers_silent > 0
@@ -63,7 +63,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} receives nothing from {{ $value }} of the other nodes'
       action: 'Start the nodes that `atoll status` names, or repair the network path to them. See
-        docs/operations/troubleshooting.md#atollpeerssilent.'
+        docs/operations/alerts.md#atollpeerssilent.'
 
   - alert: AtollHealingWaits
     expr: atoll_healing_waits{reason!="held"} == 1
@@ -72,7 +72,7 @@ groups:
     annotations:
       summary: 'The region of node {{ $labels.instance }} cannot repair its ring: {{ $labels.reason }}'
       action: 'Run `atoll status`, which says why re-replication waits and what to do. See
-        docs/operations/troubleshooting.md#atollhealingwaits.'
+        docs/operations/alerts.md#atollhealingwaits.'
 
   - alert: AtollPeersUnreached
     expr: atoll_peers_unreached > 0
@@ -81,7 +81,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} cannot connect to {{ $value }} of the other nodes'
       action: 'The log line "no link to a peer" gives the reason. Start those nodes, or check addresses, firewalls and the
-        MTU. See docs/operations/troubleshooting.md#atollpeersunreached.'
+        MTU. See docs/operations/alerts.md#atollpeersunreached.'
 
   # The delay is long enough for a rolling upgrade to finish.
   - alert: AtollUpgradeUnfinished
@@ -90,7 +90,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: 'Node {{ $labels.instance }} refuses features until {{ $value }} of the other nodes run a newer version'
-      action: 'Start or upgrade the nodes that `atoll status` names. See docs/operations/troubleshooting.md#atollupgradeunfinished.'
+      action: 'Start or upgrade the nodes that `atoll status` names. See docs/operations/alerts.md#atollupgradeunfinished.'
 
   # A lag that stays high raises the alert, but a region that is catching up does not.
   - alert: AtollRegionBehind
@@ -102,7 +102,7 @@ groups:
         {{ $labels.to }}'
       action: 'Repair the link between the two regions, or start the nodes of {{ $labels.to }}. If all nodes and links are
         up, `atoll status` says whether the link or the receiving region is too slow.
-        See docs/operations/troubleshooting.md#atollregionbehind.'
+        See docs/operations/alerts.md#atollregionbehind.'
 
   # The number has to grow, because a healthy link can have many updates in flight.
   - alert: AtollRegionLags
@@ -114,7 +114,7 @@ groups:
         {{ $labels.from }}, and the lag is growing'
       action: 'Repair the link between the two regions, or start the nodes of {{ $labels.to }}. If all nodes and links are
         up, `atoll status` says whether the link or the receiving region is too slow.
-        See docs/operations/troubleshooting.md#atollregionlags.'
+        See docs/operations/alerts.md#atollregionlags.'
 
   - alert: AtollWritesOnlyHere
     expr: atoll_only_here_seconds > 300
@@ -123,7 +123,7 @@ groups:
       summary: 'Node {{ $labels.instance }} acknowledged writes {{ $value | humanizeDuration }} ago that no other region
         has'
       action: 'Restore the link to at least one other region. Until then, the disks of this region hold the only copies of
-        those writes. See docs/operations/troubleshooting.md#atollwritesonlyhere.'
+        those writes. See docs/operations/alerts.md#atollwritesonlyhere.'
 
   - alert: AtollOutboxFull
     expr: atoll_outbox_bytes / atoll_outbox_bytes_max > 0.7
@@ -132,7 +132,7 @@ groups:
       summary: 'The replication backlog of node {{ $labels.instance }} has reached {{ $value | humanizePercentage }} of
         outbox_bytes_max'
       action: 'Start the nodes that are down, or repair the link to their region. After the backlog overflows, those nodes
-        need a slower anti-entropy sync. See docs/operations/troubleshooting.md#atolloutboxfull.'
+        need a slower anti-entropy sync. See docs/operations/alerts.md#atolloutboxfull.'
 
   - alert: AtollRowsMended
     expr: increase(atoll_leaves_mended_total[1d]) > 0 or increase(atoll_partitions_lost_total[1d]) > 0
@@ -140,7 +140,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} found corrupt data, and repaired it from other replicas'
       action: 'Check the disk and the RAM of that machine. Replace the disk if this happens again. See
-        docs/operations/troubleshooting.md#atollrowsmended.'
+        docs/operations/alerts.md#atollrowsmended.'
 
   - alert: AtollRowsMissing
     expr: atoll_leaves_missing > 0
@@ -149,7 +149,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} has corrupt data that no reachable replica can supply'
       action: 'Start the other replicas of the partitions that the log of the node names. Then check its disk. See
-        docs/operations/troubleshooting.md#atollrowsmissing.'
+        docs/operations/alerts.md#atollrowsmissing.'
 
   - alert: AtollReplicasDiffer
     expr: atoll_partitions_differing > 0
@@ -158,7 +158,7 @@ groups:
       summary: 'Node {{ $labels.instance }} has received the same updates as another node, but holds different data in
         {{ $value }} partitions'
       action: 'The replicas vote on a repair. If the alert lasts, start all nodes and repair the links between the regions.
-        See docs/operations/troubleshooting.md#atollreplicasdiffer.'
+        See docs/operations/alerts.md#atollreplicasdiffer.'
 
   - alert: AtollUpdatesMissing
     expr: atoll_partitions_lacking > 0
@@ -166,7 +166,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} lacks updates that no node was sending, in {{ $value }} partitions'
       action: 'The node fetches the updates by itself. If the alert lasts, check that its disk has room. See
-        docs/operations/troubleshooting.md#atollupdatesmissing.'
+        docs/operations/alerts.md#atollupdatesmissing.'
 
   # A repair may be over before the next scrape.
   - alert: AtollDifferencesFound
@@ -175,7 +175,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} has found lasting differences from other replicas'
       action: 'The log of the node names the partitions and the other nodes. Check the disks and RAM of these machines. See
-        docs/operations/troubleshooting.md#atolldifferencesfound.'
+        docs/operations/alerts.md#atolldifferencesfound.'
 
   - alert: AtollUnknownOutcomes
     expr: sum without (door, code) (rate(atoll_requests_total{outcome="unknown"}[5m])) > 0
@@ -184,7 +184,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} cannot tell the outcome of {{ $value | humanize }} requests per second'
       action: 'Nodes are crashing or stalling. Find them with `atoll status` and in the logs. See
-        docs/operations/troubleshooting.md#atollunknownoutcomes.'
+        docs/operations/alerts.md#atollunknownoutcomes.'
 
   - alert: AtollBusy
     expr: rate(atoll_busy_total[5m]) > 0
@@ -193,7 +193,7 @@ groups:
     annotations:
       summary: 'Node {{ $labels.instance }} rejects {{ $value | humanize }} requests per second with BUSY'
       action: 'Reduce the load, spread the clients over all nodes of the region, or add nodes. See
-        docs/operations/troubleshooting.md#atollbusy.'
+        docs/operations/alerts.md#atollbusy.'
 
   # The label `key` is empty unless the user of Prometheus may read the key.
   - alert: AtollRaces
@@ -203,7 +203,7 @@ groups:
       summary: 'Regions have duplicated a {{ $labels.kind }} of the key
         {{ $labels.key | reReplaceAll "^$" "(unnamed)" }}'
       action: 'Unless the key is a cache, use it in one region, or move it to a stretched cluster. See
-        docs/operations/troubleshooting.md#atollraces.'
+        docs/operations/alerts.md#atollraces.'
 
   - alert: AtollConflictsOpen
     expr: atoll_conflicts_open > 0 and sum without (state, type, regions) (increase(atoll_conflicts_total[1h])) > 0
@@ -211,7 +211,7 @@ groups:
     labels: {severity: info}
     annotations:
       summary: 'Node {{ $labels.instance }} has {{ $value }} open conflicts'
-      action: 'Review them with `atoll conflicts`. See docs/operations/troubleshooting.md#atollconflictsopen.'
+      action: 'Review them with `atoll conflicts`. See docs/operations/alerts.md#atollconflictsopen.'
 
   - alert: AtollCertificateEnds
     expr: atoll_certificate_ends_seconds > 0 and atoll_certificate_ends_seconds - time() < 14 * 86400
@@ -219,7 +219,7 @@ groups:
     annotations:
       summary: 'The TLS certificate of node {{ $labels.instance }} expires within 14 days'
       action: 'Replace the certificate file and the key file. The node reloads them without a restart. See
-        docs/operations/troubleshooting.md#atollcertificateends.'
+        docs/operations/alerts.md#atollcertificateends.'
 
   # `atoll backup --metrics-file` writes these series, and node_exporter serves them.
   - alert: AtollBackupOverdue
@@ -229,7 +229,7 @@ groups:
     annotations:
       summary: 'The backup to {{ $labels.target }} on {{ $labels.instance }} is overdue'
       action: 'Read the error with `journalctl -u atoll-backup`, and check that the timer is running. See
-        docs/operations/troubleshooting.md#atollbackupoverdue.'
+        docs/operations/alerts.md#atollbackupoverdue.'
   - alert: AtollBackupNotFollowing
     expr: time() - atoll_backup_restorable_timestamp_seconds > 120
     for: 5m
@@ -237,4 +237,4 @@ groups:
     annotations:
       summary: 'The continuous backup to {{ $labels.target }} on {{ $labels.instance }} is not keeping up'
       action: 'Check that `atoll backup --follow` is running, and read its warnings. See
-        docs/operations/troubleshooting.md#atollbackupnotfollowing.'
+        docs/operations/alerts.md#atollbackupnotfollowing.'
