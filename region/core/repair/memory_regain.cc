@@ -1,0 +1,181 @@
+// Decides from which replicas a node with an empty or outdated disk pulls, and when it votes again (rule 16).
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "region/core/repair/memory.h"
+
+namespace atolldb::region {
+
+bool Memory::is_alone(const Partition& partition) const {
+  return std::ranges::all_of(partition.members().all(),
+                             [this](NodeNumber node) { return node == node_.self; });
+}
+
+std::vector<NodeNumber> Memory::witnesses(const Partition& partition) const {
+  std::vector<NodeNumber> out;
+  for (const NodeNumber replica : partition.members().all())
+    if (replica != node_.self) out.push_back(replica);
+  if (!out.empty()) return out;
+  // This node was the only replica. Only the replicas of the target ring can tell whether they have taken the
+  // partition over since.
+  out = far_witnesses(partition);
+  if (node_.rings.moves(partition.id))
+    for (const NodeNumber replica : node_.rings.target(partition.id).nodes)
+      if (replica != node_.self) out.push_back(replica);
+  return out;
+}
+
+// Returns one replica per other region to recover from: one that was already pulled, or else the first that
+// is up and answers. Nodes still fetching data are skipped, or two new regions would wait for each other.
+std::vector<NodeNumber> Memory::far_witnesses(const Partition& partition) const {
+  const auto done = exchanged_.find(partition.id);
+  const auto gave = [&](NodeNumber n) { return done != exchanged_.end() && done->second.any.contains(n); };
+  const auto up = [&](NodeNumber n) {
+    return peers_.up(n) && (peers_.find(n)->vote || peers_.find(n)->joining);
+  };
+  const auto answers = [&](NodeNumber n) { return up(n) && exchanges_.answers(partition.id, n); };
+  std::vector<NodeNumber> out;
+  for (const topology::Region& region : node_.topology.regions) {
+    if (region.id == node_.region) continue;
+    const auto& replicas = node_.rings.replicas(region.id, partition.id);
+    auto witness = std::find_if(replicas.begin(), replicas.end(), gave);
+    if (witness == replicas.end()) witness = std::find_if(replicas.begin(), replicas.end(), answers);
+    if (witness == replicas.end()) witness = std::find_if(replicas.begin(), replicas.end(), up);
+    if (witness != replicas.end()) out.push_back(*witness);
+  }
+  return out;
+}
+
+bool Memory::can_regain_now(const Partition& partition) const {
+  const auto has_it = [this](NodeNumber node) { return peers_.up(node) && peers_.votes(node); };
+  const std::vector<NodeNumber> others = witnesses(partition);
+  return std::any_of(others.begin(), others.end(), has_it) || too_few_kept_theirs(partition);
+}
+
+// Returns how many other replicas of the ring a recovering node has to pull from.
+uint32_t Memory::needed(const RingMembers& ring, NodeNumber self) {
+  const uint32_t others = ring.n() - (ring.has(self) ? 1 : 0);
+  return std::min(others, canary("memory_from_one") ? 1 : ring.alone());
+}
+
+bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& given_back) const {
+  const auto has = [&](NodeNumber node) { return given_back.contains(node); };
+  const auto is_given_back = [&](const RingMembers& ring) {
+    return std::ranges::count_if(ring.nodes, has) >= needed(ring, node_.self);
+  };
+  const Members& members = partition.members();
+  if (!is_alone(partition)) return std::ranges::all_of(members.rings(), is_given_back);
+  const auto far = far_witnesses(partition);
+  // A node without data needs a source to recover from, or it would report existing keys as absent.
+  const bool may_do_without = !node_.has_other_regions() || !partition.data().clock().empty();
+  return (far.empty() ? may_do_without : std::ranges::any_of(far, has)) &&
+         (!node_.rings.moves(partition.id) || is_given_back(node_.rings.target(partition.id)));
+}
+
+// Returns whether all other replicas are up, but too few of them vote for an ordinary recovery. An update
+// that was only on W lost disks is gone, and waiting does not bring it back. Only the data of the remaining
+// replicas and of the other regions can be recovered (docs/internals/replication.md, rule 16).
+//
+// A node of a new region has never acknowledged anything, so it needs only W replicas to be up. The other
+// replicas will start as voters without data, and are too few to elect a coordinator among themselves.
+bool Memory::too_few_kept_theirs(const Partition& partition) const {
+  if (is_alone(partition)) return false;
+  const auto is_there = [this](NodeNumber node) {
+    return node == node_.self || (peers_.up(node) && !peers_.find(node)->joining);
+  };
+  const auto has_gathered = [&](const RingMembers& ring) {
+    return std::ranges::count_if(ring.nodes, is_there) >= (is_of_new_region_ ? ring.w : ring.n());
+  };
+  return std::ranges::all_of(partition.members().rings(), has_gathered) &&
+         !has_enough(partition, voting_replicas(partition));
+}
+
+// Returns the other replicas that are up and are voting members.
+std::set<NodeNumber> Memory::voting_replicas(const Partition& partition) const {
+  std::set<NodeNumber> out;
+  for (const NodeNumber replica : partition.members().all())
+    if (const Peer* peer = peers_.find(replica); peer != nullptr && peer->up && !peer->joining && peer->vote)
+      out.insert(replica);
+  return out;
+}
+
+// Any N-W+1 voting replicas together hold every committed update. Other regions then have nothing to add, and
+// waiting for those regions could deadlock, because they may be waiting for this node to vote again.
+bool Memory::hold_all_committed(const Partition& partition, const std::set<NodeNumber>& voters) const {
+  const auto is_covered = [&](const RingMembers& ring) {
+    const auto counts = [&ring](NodeNumber node) { return ring.counts(node); };
+    return std::ranges::count_if(voters, counts) >= ring.promises();
+  };
+  return !is_of_new_region_ && std::ranges::all_of(partition.members().rings(), is_covered);
+}
+
+bool Memory::regained(const Partition& partition) const {
+  const auto at = exchanged_.find(partition.id);
+  const Done done = at == exchanged_.end() ? Done{} : at->second;
+  if (has_enough(partition, done.with_vote)) return true;
+  if (!too_few_kept_theirs(partition)) return false;
+  const auto have = [&](NodeNumber node) { return done.any.contains(node); };
+  const auto is_done = [&](NodeNumber node) { return have(node) || (is_of_new_region_ && !peers_.up(node)); };
+  if (!std::ranges::all_of(witnesses(partition), is_done)) return false;
+  if (hold_all_committed(partition, done.with_vote)) return true;
+  const auto far = far_witnesses(partition);
+  return std::ranges::all_of(far, have) && (!far.empty() || !node_.has_other_regions());
+}
+
+void Memory::on_exchanged(const Exchanges::Pulled& pulled) {
+  Done& done = exchanged_[pulled.partition];
+  done.any.insert(pulled.from);
+  if (pulled.vote) done.with_vote.insert(pulled.from);
+}
+
+void Memory::regain() {
+  bool all = true;
+  uint64_t ids_forgotten_ms = 0;
+  for (Partition* partition : partitions_()) {
+    const bool last_resort = too_few_kept_theirs(*partition);
+    if (last_resort || is_alone(*partition))  // The request ids of increments may be lost.
+      ids_forgotten_ms =
+          std::max(work_.hlc.highest().wall_ms(), node_.data_time_ms()) + crdt::HybridClock::kDriftMaxMs;
+    const bool is_new = is_of_new_region_ || node_.step == topology::RegionStep::arriving;
+    const bool needs_far = last_resort && !hold_all_committed(*partition, voting_replicas(*partition));
+    if (needs_far && !is_new && !std::exchange(told_too_few_, true))
+      node_.note(LogLevel::error,
+                 "too many replicas have lost their disks: what only they had acknowledged is lost, the rest "
+                 "comes from all that are left and from other regions");
+    if (regained(*partition)) continue;
+    all = false;
+    const Done& done = exchanged_[partition->id];
+    const auto want = [&](const std::vector<NodeNumber>& nodes, bool votes_only) {
+      for (const NodeNumber node : nodes) {
+        const Peer& peer = *peers_.find(node);
+        if (peer.up && (peer.vote || !votes_only) && !(votes_only ? done.with_vote : done.any).contains(node))
+          exchanges_.want(partition->id, node, true);
+      }
+    };
+    want(witnesses(*partition), !last_resort);
+    // A replica that was pulled before it became a voter may have been empty then, so it is pulled again.
+    if (last_resort) want(needs_far ? far_witnesses(*partition) : witnesses(*partition), true);
+  }
+  if (!all || regaining_done_ || !node_.held.damaged.empty()) return;
+  regaining_done_ = true;
+  RegainedRecord regained;
+  regained.ids_forgotten_ms = ids_forgotten_ms;
+  for (Partition* partition : partitions_()) {
+    partition->request_ids.note_regained(partition->promised().number, ids_forgotten_ms);
+    regained.lost_epochs.emplace_back(partition->id, partition->request_ids.lost_epoch());
+  }
+  storage::Batch batch;
+  batch.records.push_back(to_bytes(regained));
+  batch.records.push_back(to_bytes(StandingRecord{static_cast<uint8_t>(Standing::vote)}));
+  journal_.commit(std::move(batch));
+  own_.logged.standing = Standing::vote;
+  work_.out.run_when(node_.store.log_end(), [this, start = own_.start] {
+    if (start != own_.start) return;  // The node has lost its state again.
+    lost_ = is_of_new_region_ = false;
+    own_.standing = Standing::vote;
+    node_.note(LogLevel::info, "memory regained start=" + std::to_string(own_.start));
+  });
+}
+
+}  // namespace atolldb::region
