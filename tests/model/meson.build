@@ -56,6 +56,7 @@ test('model reply records', python, args: [files('reply_record_model.py')], suit
 test('model pipelines', python, args: [files('pipeline_model.py')], suite: specifications)
 test('model admission', python, args: [files('admission_model.py')], suite: specifications)
 test('model read-ahead', python, args: [files('read_ahead_model.py')], suite: specifications)
+test('model syncs between regions', python, args: [files('sync_model.py')], suite: specifications, timeout: 120)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
 foreach name : ['group', 'order', 'scheduler', 'entry', 'delegation', 'wait', 'staged_sync', 'feed', 'notification', 'users', 'events']
   test('model ' + name, python, args: [files(name + '_model.py')], suite: specifications, timeout: 120)
