@@ -7,7 +7,9 @@
 //   docs/internals/data-model.md).
 // - A scan verifies the rows that it sends against the digests, so each row change must reach note_change().
 
+#include <algorithm>
 #include <map>
+#include <vector>
 
 #include "crdt/sync/leaf_digests.h"
 
@@ -15,10 +17,13 @@ namespace atolldb::crdt {
 
 class Scans {
  public:
+  static constexpr size_t kRewindMax = 64;  // A receiver may request any of this many latest chunks again.
+
   struct Running {
     DotSet clock;  // the version vector from before the scan began
     Difference difference;
-    LeafCheck check, before;  // The digest check, and its state before the latest chunk.
+    LeafCheck check;
+    std::vector<LeafCheck> before;  // These are the states of `check` before the latest chunks.
   };
 
   bool empty() const { return running_.empty(); }
@@ -29,16 +34,19 @@ class Scans {
     running_.emplace(++last_number_, Running{clock, difference, {}, {}});
     return last_number_;
   }
-  // Returns the scan, with its digest check moved to `cursor`. If the receiver requests the latest chunk
+  // Returns the scan, with its digest check moved to `cursor`. If the receiver requests a recent chunk
   // again, the check is rewound. At any other unexpected cursor, the check skips to the next leaf.
   Running& resume(uint64_t number, BytesView cursor, const LeafDigests& digests) {
     ensure(running_.contains(number), "a scan is begun before it is read");
     Running& scan = running_.at(number);
-    if (cursor == scan.before.at())
-      scan.check = scan.before;
-    else if (cursor != scan.check.at())
-      scan.check = LeafCheck(cursor, digests.leaf_at(cursor));
-    scan.before = scan.check;
+    if (const auto earlier = std::ranges::find(scan.before, cursor, &LeafCheck::at);
+        earlier != scan.before.end()) {
+      scan.check = *earlier;
+      return scan;
+    }
+    if (cursor != scan.check.at()) scan.check = LeafCheck(cursor, digests.leaf_at(cursor));
+    if (scan.before.size() == kRewindMax) scan.before.erase(scan.before.begin());
+    scan.before.push_back(scan.check);
     return scan;
   }
   void end(uint64_t number) { running_.erase(number); }
@@ -48,7 +56,7 @@ class Scans {
                    const std::optional<Digest>& after) {
     for (auto& [number, scan] : running_) {
       scan.check.change(leaf, row_key, before, after);
-      scan.before.change(leaf, row_key, before, after);
+      for (LeafCheck& earlier : scan.before) earlier.change(leaf, row_key, before, after);
     }
   }
 

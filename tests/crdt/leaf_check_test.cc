@@ -126,6 +126,13 @@ TEST_CASE("rows and digests: a row that is gone or an older one, found by a chec
       same = same && chunk.differing.empty();
       cursor = chunk.next;
       last = cursor.empty();
+      // A streamed sync reads ahead, and returns to `cursor` if those chunks are lost.
+      Bytes ahead = cursor;
+      for (uint64_t i = seed % 4; i > 0 && !ahead.empty(); --i) {
+        const Replica::Chunk unsent = site.replica.scan(scan.number, ahead, 1);
+        same = same && unsent.differing.empty();
+        ahead = unsent.next;
+      }
     }
     site.replica.end_scan(scan.number);
     CHECK_FALSE(same);
