@@ -213,6 +213,13 @@ void Inbox::on(const Pull& m) {
   if (!node_.own.joining) parts_.exchanges.on_pull(from_, m);
 }
 void Inbox::on(const Chunk& m) { parts_.exchanges.on_chunk(from_, m); }
+void Inbox::on(const ChunkPart& m) { parts_.exchanges.on_part(from_, m); }
+void Inbox::on(const ChunkAck& m) { parts_.exchanges.on_ack(from_, m); }
+void Inbox::on(const AskFetch& m) {
+  if (const Partition* partition = parts_.partitions.peek(m.partition))
+    parts_.memory.on_ask_fetch(from_, m, *partition);
+}
+void Inbox::on(const FetchState& m) { parts_.memory.on_fetch_state(from_, m); }
 void Inbox::on(const PullGone& m) { parts_.exchanges.on_pull_gone(from_, m); }
 void Inbox::on(const AskLeaf& m) {
   if (const Partition* partition = parts_.partitions.peek(m.partition))

@@ -530,9 +530,9 @@ void Node::handle_refused(Now now, NodeNumber by) {
 }
 
 void Node::exchanged(const Exchanges::Pulled& pulled) {
-  if (pulled.lost) memory_.on_exchanged(pulled);
   const PartitionId id = pulled.partition;
   Partition& partition = *wake(id);
+  if (pulled.lost) memory_.on_exchanged(partition, pulled);
   memory_.look_for_skipped_starts(partition);
   if (Coordinator* coordinator = wake_coordinator(id)) {
     coordinators_.count_own_log(id);

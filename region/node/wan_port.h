@@ -91,6 +91,7 @@ class WanPort final : public wan::Port {
   void pull(PartitionId partition, NodeNumber from, crdt::DotSet lacks) override {
     node_.exchanges().want(partition, from, false, std::move(lacks));
   }
+  Duration sync_delay(NodeNumber node) const override { return node_.exchanges().send_delay(node); }
   bool pulls(PartitionId partition) const override { return node_.exchanges().wanted(partition); }
   // Returns 0, which disables backlog syncs, if a sync would have to send the whole partition (rule 42).
   uint64_t backlog_sync_bytes() const override {

@@ -57,6 +57,10 @@ class PeerEcho final : public region::MessageHandler {
   void on(const region::Offer& m) override { add(m); }
   void on(const region::Pull& m) override { add(m); }
   void on(const region::Chunk& m) override { add(m); }
+  void on(const region::ChunkPart& m) override { add(m); }
+  void on(const region::ChunkAck& m) override { add(m); }
+  void on(const region::AskFetch& m) override { add(m); }
+  void on(const region::FetchState& m) override { add(m); }
   void on(const region::PullGone& m) override { add(m); }
   void on(const region::Forward& m) override { add(m); }
   void on(const region::ForwardReply& m) override { add(m); }

@@ -4,6 +4,7 @@
 #include <catch2/catch.hpp>
 #include <string>
 
+#include "tests/region/frames.h"
 #include "tests/region/serving.h"
 #include "tests/region/world.h"
 
@@ -26,6 +27,7 @@ struct SlowWorld : World {
         if (from != to && is_slow(from, to)) slow_down(from, to, kSlowRate);
     loses = [this, is_slow](NodeNumber from, NodeNumber to, BytesView frame) {
       if (is_slow(from, to)) copies += frame.size() / kSlowValueBytes;
+      if (is_slow(from, to) && has(frame, region::MessageType::chunk)) sync_bytes += frame.size();
       return false;
     };
   }
@@ -45,7 +47,7 @@ struct SlowWorld : World {
         lines(), [&](const std::string& line) { return line.find(text) != std::string::npos; });
   }
 
-  size_t copies = 0;
+  size_t copies = 0, sync_bytes = 0;
 };
 
 WorldOptions two_slow_regions(uint32_t nodes) {
@@ -106,7 +108,8 @@ TEST_CASE("slow links: a value has left the outbox, an exchange brings it in one
   world.slow_down_regions();
   world.heal();
   CHECK(world.converges_within(kCrossing * 2));
-  CHECK(world.copies == 1);
+  CHECK(world.copies == 0);  // The value travels in parts.
+  CHECK(world.sync_bytes / kSlowValueBytes == 1);
 }
 
 TEST_CASE("slow links: one replica is behind a slow link in its region, it gets a large value once",

@@ -7,6 +7,7 @@
 #include "region/request/request_backup.h"
 #include "tests/region/frames.h"
 #include "tests/sim/stage.h"
+#include "tests/sim/sync_runs.h"
 #include "wan/core/port.h"
 
 namespace atolldb::sim {
@@ -462,6 +463,18 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& backlog_scripts() 
       {"large: failover", fail_over_during_a_long_sync},
       {"large: busy sender", catch_up_beside_conditional_writes},
       {"large: dump", dump_beside_writes},
+      {"large: round trips", sync_in_few_round_trips},
+      {"large: empty partitions", sync_empty_partitions},
+      {"large: slow link", sync_over_slow_link},
+      {"large: lossy link", sync_over_lossy_link},
+      {"large: stalled disk", sync_to_stalled_disk},
+      {"large: new region", fetch_once_for_region},
+      {"large: fetcher dies", fetch_after_fetcher_dies},
+      {"large: fetcher cut off", fetch_beside_stuck_fetcher},
+      {"large: second loss", fetch_after_second_loss},
+      {"large: sender hands over", sync_beyond_handover_of_sender},
+      {"large: receiver hands over", sync_beyond_handover_of_receiver},
+      {"large: sender has a hole", sync_from_deposed_sender_with_hole},
       {"large: size", measure_a_partition},
       {"backlog: lost sync", stream_when_the_sync_is_lost}};
   return kRuns;

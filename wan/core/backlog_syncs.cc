@@ -88,7 +88,8 @@ uint64_t BacklogSyncs::completed(RegionId region) const {
 // -- the methods of Streams that use backlog syncs
 
 void Streams::offer_backlog(const Key& key, Sending& sending) {
-  const crdt::DotSet* lacks = syncs_.take_offer(now_.monotonic, key, port_.delay(sending.target));
+  const crdt::DotSet* lacks =
+      syncs_.take_offer(now_.monotonic, key, port_.delay(sending.target) + port_.sync_delay(sending.target));
   if (lacks == nullptr) return;
   send(sending.target, Exchange{key.first, *lacks});
   if (canary("backlog_sync_assumed"))

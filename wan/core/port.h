@@ -112,6 +112,8 @@ class Port {
   // Starts an anti-entropy sync from node `from`. `lacks` names the missing updates, or is empty if unknown.
   virtual void pull(PartitionId partition, NodeNumber from, crdt::DotSet lacks) = 0;
   virtual bool pulls(PartitionId partition) const = 0;  // Returns whether any sync is being pulled.
+  // Returns how long the oldest chunk of a sync has been on its way to the node.
+  virtual Duration sync_delay(NodeNumber /*node*/) const { return {}; }
 
   // Returns the size above which an anti-entropy sync may replace a backlog (rule 42), or 0 if it never may.
   virtual uint64_t backlog_sync_bytes() const { return 0; }

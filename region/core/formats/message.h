@@ -56,6 +56,10 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(12, need_exchange, NeedExchange)  \
   X(13, pull, Pull)                   \
   X(14, chunk, Chunk)                 \
+  X(145, chunk_part, ChunkPart)       \
+  X(146, chunk_ack, ChunkAck)         \
+  X(147, ask_fetch, AskFetch)         \
+  X(148, fetch_state, FetchState)     \
   X(15, forward, Forward)             \
   X(16, forward_reply, ForwardReply)  \
   X(17, refuse, Refuse)               \

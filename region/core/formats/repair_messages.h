@@ -57,9 +57,14 @@ struct Pull {
   // With scan 0, the puller's Merkle leaf digests and version vector ask for only the rows that differ.
   BytesView sums = {};
   crdt::DotSet had = {};
+  // A credit asks for a streamed sync (rule 94). The sender may be this many chunks ahead of the receiver.
+  uint32_t credit = 0;
+  uint64_t taken = 0;        // This is the serial number of the last chunk that the receiver has stored.
+  bool is_repeated = false;  // The receiver has waited in vain for the chunk at `cursor`.
   void fields(auto& io) {
     io(partition, id, scan, lost_start, cursor);
-    io.behind(!sums.empty(), sums, had);
+    io.behind(!sums.empty() || credit > 0, sums, had);
+    io.behind(credit > 0, credit, taken, is_repeated);
   }
 };
 struct Chunk {
@@ -82,16 +87,49 @@ struct Chunk {
   std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};
   // These Merkle leaves are equal at both nodes, so a sync that sends only differences leaves them out.
   BytesView equal = {};
+  uint64_t serial = 0;  // A streamed sync numbers its chunks from 1, in the order in which they are read.
   void fields(auto& io) {
     io(partition, id, scan, clock, cursor, units, next, last, vote, promised, committed, lost_epoch,
        ids_forgotten_ms, request_ids, entries);
-    const bool with_equal = !equal.empty(), with_journalled = with_equal || !journalled.empty(),
+    const bool with_equal = serial > 0 || !equal.empty(), with_journalled = with_equal || !journalled.empty(),
                with_stamp = with_journalled || stamp != crdt::Hlc{};
     io.behind(with_stamp || entered.number != 0, entered);
     io.behind(with_stamp, stamp);
     io.behind(with_journalled, journalled);
     io.behind(with_equal, equal);
+    io.behind(serial > 0, serial);
   }
+};
+// Carries bytes of an encoded Chunk to another region (rule 94). An empty part only asks for a ChunkAck.
+struct ChunkPart {
+  uint64_t stream = 0;
+  uint64_t round = 0;  // This grows whenever the sender returns to a gap.
+  uint64_t offset = 0;
+  bool ends_chunk = false;
+  BytesView bytes;
+  void fields(auto& io) { io(stream, round, offset, ends_chunk, bytes); }
+};
+struct ChunkAck {
+  uint64_t stream = 0, round = 0;
+  uint64_t received = 0, grant = 0;  // The sender may send `grant` bytes beyond the offset `received`.
+  bool has_gap = false;              // A part has begun beyond `received`.
+  void fields(auto& io) { io(stream, round, received, grant, has_gap); }
+};
+// Asks a replica of the same region whether it has fetched the partition from other regions (rule 95).
+struct AskFetch {
+  PartitionId partition{};
+  uint32_t process = 0;  // This is the random number of the asker's incarnation, which the reply repeats.
+  void fields(auto& io) { io(partition, process); }
+};
+struct FetchState {
+  PartitionId partition{};
+  uint32_t process = 0;
+  bool is_fetching = false;
+  uint64_t progress = 0;  // This grows whenever any sync of the sender makes progress.
+  // Once the asker has the updates of `clock`, it needs no sync of its own with the nodes in `sources`.
+  crdt::DotSet clock = {};
+  std::vector<NodeNumber> sources = {};
+  void fields(auto& io) { io(partition, process, is_fetching, progress, clock, sources); }
 };
 struct PullGone {  // The sender does not know the scan, or no longer does, so the puller must begin again.
   PartitionId partition{};

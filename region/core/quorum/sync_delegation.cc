@@ -59,6 +59,10 @@ bool SyncDelegation::begin(NodeNumber source, const crdt::DotSet& clock) {
   return true;
 }
 
+void SyncDelegation::on_offer(NodeNumber source) {
+  if (term_.node.region_of(source) == term_.node.region_of(source_)) source_ = source;
+}
+
 // A follower gets more than was asked for if the source has taken writes since. The other followers need
 // those updates as well, or the next coordinator could not commit them.
 void SyncDelegation::on_state(NodeNumber from, const SyncState& state) {
@@ -85,7 +89,8 @@ AskSync SyncDelegation::question_for(NodeNumber follower, bool may_fetch) const 
 }
 
 // Each attempt chooses another follower to pull from the source, because one of them may be unable to reach
-// it.
+// it. The first attempt chooses the follower that is least likely to become the coordinator, and waits for
+// any sync that an earlier coordinator has delegated (rule 96).
 void SyncDelegation::tick() {
   if (!is_running() || term_.now() - asked_ < kAskSyncEvery) return;
   asked_ = term_.now();
@@ -100,8 +105,12 @@ void SyncDelegation::tick() {
   }
   const std::vector<NodeNumber> able = able_followers();
   std::erase_if(states_, [&](const auto& one) { return std::ranges::count(able, one.first) == 0; });
+  const bool may_fetch =
+      failures_ > 0 || (states_.size() == able.size() &&
+                        std::ranges::none_of(states_, [](const auto& one) { return one.second.is_busy; }));
+  const NodeNumber fetcher = able[able.size() - 1 - failures_ % able.size()];
   for (const NodeNumber follower : able)
-    term_.work.out.send(follower, question_for(follower, follower == able[failures_ % able.size()]));
+    term_.work.out.send(follower, question_for(follower, may_fetch && follower == fetcher));
 }
 
 bool SyncDelegation::holds_ring() const { return is_running() && !canary("ring_moves_during_sync"); }

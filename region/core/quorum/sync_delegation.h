@@ -24,6 +24,8 @@ class SyncDelegation {
   bool begin(NodeNumber source, const crdt::DotSet& clock);
   // Returns whether clients are served, and a delegation has to wait for a follower or for a ring change.
   bool is_worth_waiting() const;
+  // A node of another region offers a sync. It replaces a source of its region, which it has succeeded.
+  void on_offer(NodeNumber source);
   void on_state(NodeNumber from, const SyncState& state);
   // The coordinator has merged a sync itself, so the next sync gets new attempts.
   void on_synced() { failures_ = 0; }

@@ -27,6 +27,13 @@ bool Exchanges::wanted(PartitionId partition) const {
          });
 }
 
+bool Exchanges::wanted_from_afar(PartitionId partition) const {
+  const auto running = pulls_.find(partition);
+  return (running != pulls_.end() && !is_near(running->second.from)) ||
+         std::ranges::any_of(queue_,
+                             [&](const Wanted& w) { return w.partition == partition && !is_near(w.from); });
+}
+
 bool Exchanges::answers(PartitionId partition, NodeNumber from) const {
   const auto running = pulls_.find(partition);
   if (running != pulls_.end() && running->second.from == from) return running->second.unanswered <= kAsksSome;
@@ -36,7 +43,7 @@ bool Exchanges::answers(PartitionId partition, NodeNumber from) const {
 }
 
 void Exchanges::want(PartitionId partition, NodeNumber from, bool lost, crdt::DotSet lacks) {
-  if (!lost && is_delegated(partition)) return;
+  if (!lost && is_delegated(partition)) return redirect_delegation(partition, from);
   const auto running = pulls_.find(partition);
   if (running != pulls_.end() && running->second.from == from && running->second.lost == lost) return;
   for (const Wanted& wanted : queue_)
@@ -78,7 +85,7 @@ void Exchanges::start_next() {
     if (!is_near(at->from)) running.cursor = kRows;
     const PartitionId partition = at->partition;
     at = queue_.erase(at);
-    ask(partition, running);
+    ask(partition, running, running.id != 0);
     busy += weight(partition);
   }
 }
@@ -96,13 +103,14 @@ bool Exchanges::gives_way(PartitionId partition, const Running& running, bool si
   const auto near = [&](const Wanted& w) {
     return is_near(w.from) && (w.unanswered == 0 || running.dropped);
   };
-  if (running.unanswered > 0 && !is_near(running.from) && waits(near)) return node_.store.has_reserve();
-  if (!silent || queue_.empty()) return false;
+  if ((silent || running.unanswered > 0) && !is_near(running.from) && waits(near))
+    return node_.store.has_reserve();
+  if (!silent || queue_.empty() || receiver_.is_busy(running.from)) return false;
   const bool in_vain = running.unanswered > kAsksMax, others = waits([](const Wanted&) { return true; });
   return running.begun ? in_vain && others && node_.store.has_reserve() : in_vain || others;
 }
 
-void Exchanges::ask(PartitionId partition, Running& running) {
+void Exchanges::ask(PartitionId partition, Running& running, bool is_repeated) {
   if (running.id == 0) {
     running.id = (work_.prng.next() >> 16 << 8) + ++next_pull_ % 256 + 1;
     compare(*wake_(partition), running);
@@ -113,6 +121,9 @@ void Exchanges::ask(PartitionId partition, Running& running) {
   const Bytes sums = running.scan == 0 ? crdt::to_bytes(running.compared.sums) : Bytes();
   pull.sums = sums;
   if (!sums.empty()) pull.had = running.compared.had;
+  pull.credit = credit_for(partition, running);
+  pull.taken = running.taken;
+  pull.is_repeated = is_repeated && !receiver_.holds_chunks(running.from);
   work_.out.send(running.from, pull);
 }
 
@@ -175,6 +186,7 @@ void Exchanges::drop(Partition& partition, storage::Batch& batch) {
 
 void Exchanges::abandon_all(storage::Batch& batch) {
   queue_.clear();
+  sender_.drop_all();
   std::vector<PartitionId> running;
   for (const auto& [partition, pull] : pulls_) running.push_back(partition);
   for (const PartitionId partition : running) abandon(partition, batch);
@@ -186,6 +198,9 @@ void Exchanges::forget(PartitionId partition) {
 }
 
 void Exchanges::on_peer_down(NodeNumber node) {
+  sender_.drop(node);
+  for (auto& [number, serving] : scans_)
+    if (serving.to == node) serving.serial_max = 0;
   // Without disk space to log their end, the pulls stay as they are, and are retried when the peer is back.
   if (!node_.store.has_reserve()) return;
   std::vector<Wanted> broken;
@@ -208,8 +223,12 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   Running& running = at->second;
   if (chunk.cursor != running.cursor || (running.scan != 0 && chunk.scan != running.scan))
     return;  // The chunk is a duplicate.
-  // If too many pulls have chunks waiting on disk, this chunk is dropped and requested again later.
-  if (!running.begun && !is_near(from) && begun() >= kPullsMax * kSmallPulls) return;
+  // A chunk that was read before its predecessor could end the sync without the deltas of the newer rows.
+  if (chunk.serial != 0 && chunk.serial <= running.taken) return;
+  // If too many pulls have chunks waiting on disk, this chunk is dropped and requested again later. A
+  // streamed pull that was answered in time has kept its place among the running pulls.
+  const bool has_place = running.begun || is_near(from) || (chunk.serial != 0 && running.unanswered == 0);
+  if (!has_place && begun() >= kPullsMax * kSmallPulls) return;
   Partition& partition = *wake_(chunk.partition);
   if (!running.begun && running.lost && node_.own.earlier_disk_may_return &&
       partition.reset_if_outdated(chunk.clock))
@@ -236,8 +255,10 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     pulls_.erase(at);
     return want(chunk.partition, from, again.lost, again.lacks);
   }
+  if (running.scan == 0 && chunk.serial != 0) are_partitions_small_ = !is(kRows, chunk.next);
   running.scan = chunk.scan;
-  ++chunks_;
+  running.taken = chunk.serial;
+  ++progress_;
   batch.records.push_back(bytes);
   keep_aside(partition, record, bytes, batch);
   journal_.commit_from_reserve(std::move(batch));
@@ -298,12 +319,15 @@ Entry Exchanges::as_possible_outcome(Entry entry) const {
 }
 
 // Returns whether the pull fetches only differences from another region, and has brought at most one chunk.
-// Such a sync is usually small, and spends most of its time waiting for the network.
+// Such a sync is usually small, and spends most of its time waiting for the network. An empty replica
+// judges by the previous partition.
 bool Exchanges::expects_little(PartitionId id) const {
   const auto at = pulls_.find(id);
   const StagedChunks& staging = wake_(id)->staging;
   const bool differs = !at->second.compared.had.empty() || !staging.difference().had.empty();
-  return !is_near(at->second.from) && differs && staging.staged() <= 1;
+  const bool seems_small =
+      at->second.begun ? staging.complete() || !is(kRows, at->second.cursor) : are_partitions_small_;
+  return !is_near(at->second.from) && (differs || seems_small) && staging.staged() <= 1;
 }
 
 size_t Exchanges::weight(PartitionId id) const { return expects_little(id) ? 1 : kSmallPulls; }
@@ -317,7 +341,8 @@ size_t Exchanges::begun() const {
 
 // Returns whether the pull may ask for its next chunk. Only a few large remote pulls continue at a time.
 bool Exchanges::may_go_on(PartitionId id) const {
-  if (!may_receive(id, MovePace::Step::fetch)) return false;
+  // The link holds the chunks of a streamed sync back while the disk is busy.
+  if (pulls_.at(id).taken == 0 && !may_receive(id, MovePace::Step::fetch)) return false;
   if (is_near(pulls_.at(id).from) || expects_little(id)) return true;
   size_t before = 0;
   for (const auto& [partition, running] : pulls_) {
@@ -352,7 +377,8 @@ void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, 
 void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
   const auto at = pulls_.find(gone.partition);
   if (at == pulls_.end() || at->second.from != from || at->second.id != gone.id) return;
-  if (!node_.store.has_reserve() || applying_.contains(gone.partition)) return;
+  if (!node_.store.has_reserve() || applying_.contains(gone.partition) || receiver_.holds_chunks(from))
+    return;
   const bool lost = at->second.lost;
   give_up(gone.partition);
   // The sender may no longer coordinate. Its region's coordinator offers the sync again (rule 48).
@@ -376,6 +402,7 @@ void Exchanges::drop_departed() {
 void Exchanges::tick() {
   const Instant now = node_.now.monotonic;
   adjust_pace();
+  tick_streams();
   if (!pulls_.empty() || !queue_.empty()) drop_departed();
   if (!node_.own.joining)  // The log must not change while the disk is being checked (rule 15).
     for (const PartitionId partition : std::set<PartitionId>(applying_)) apply_some(partition);
@@ -387,9 +414,11 @@ void Exchanges::tick() {
     }
     if (std::exchange(running.held, false)) ask(partition, running);
     // Retries back off, because asking again does not help a slow sender.
-    const int64_t factor = int64_t{1} << std::min(running.unanswered, 3u);
+    // A pull is not unanswered while its chunk may be queued behind the chunks that are arriving.
+    const bool is_queued = receiver_.is_busy(running.from);
+    const int64_t factor = int64_t{1} << (is_queued ? 2U : std::min(running.unanswered, 3U));
     const bool silent = now - running.asked > kPatience * factor + node_.peers.delay(node_.now, running.from);
-    running.unanswered += silent ? 1 : 0;
+    running.unanswered += silent && !is_queued ? 1 : 0;
     if (gives_way(partition, running, silent)) {
       // A pull that has received chunks gets a new id, so that chunks in flight do not match the next pull.
       const uint64_t id = running.begun ? 0 : running.id;
@@ -399,7 +428,7 @@ void Exchanges::tick() {
       queue_.push_back(again);
       continue;
     }
-    if (silent || (running.dropped && node_.store.has_room())) ask(partition, running);
+    if (silent || (running.dropped && node_.store.has_room())) ask(partition, running, true);
     ++at;
   }
   for (auto at = scans_.begin(); at != scans_.end();) {

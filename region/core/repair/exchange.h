@@ -17,6 +17,9 @@
 // A cursor is empty (the beginning), 'i' and the last id, 'd' and the last row position, or 'l' and two
 // numbers: the next delta, and the next chunk that the sender has itself received but not merged yet.
 //
+// Between regions, a Pull grants a credit of several chunks, which the sender reads ahead and passes to a
+// paced link (rule 94, sync_links.h). The receiver stores chunks only in the order in which they were read.
+//
 // The sender scans its live rows. A snapshot would have to keep the old version of every changed row for as
 // long as a distant region takes to fetch the partition.
 //
@@ -37,6 +40,7 @@
 #include <vector>
 
 #include "region/core/repair/move_pace.h"
+#include "region/core/repair/sync_links.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 
@@ -99,6 +103,10 @@ class Exchanges {
   // is skipped if another pull brings those updates first.
   void want(PartitionId partition, NodeNumber from, bool lost, crdt::DotSet lacks = {});
   bool wanted(PartitionId partition) const;
+  bool wanted_from_afar(PartitionId partition) const;
+  // Returns a number that grows whenever this process receives or merges a part of any sync.
+  uint64_t progress() const { return progress_; }
+  Duration send_delay(NodeNumber to) const { return sender_.delay(to); }
   // Returns how much longer a sync of the partition may wait for followers (rule 51), or zero.
   Duration postponed_for(const Partition& partition) const;
   // Returns false if `from` has left repeated requests for the partition unanswered.
@@ -106,7 +114,9 @@ class Exchanges {
   // Returns whether the partition is merging a sync from a node of this region that may not be a replica in
   // `epoch`. This replica must not promise `epoch` yet, as the promise would omit the sync's updates.
   bool merges_from_outside(PartitionId partition, const Epoch& epoch) const;
-  bool idle() const { return pulls_.empty() && queue_.empty() && applying_.empty() && later_.empty(); }
+  bool idle() const {
+    return pulls_.empty() && queue_.empty() && applying_.empty() && later_.empty() && sender_.idle();
+  }
   // Abandons queued and running pulls before a partition is reset. The log records for that go into `batch`.
   void abandon(PartitionId partition, storage::Batch& batch);
   void abandon_all(storage::Batch& batch);
@@ -120,6 +130,8 @@ class Exchanges {
 
   void on_pull(NodeNumber from, const Pull& pull);
   void on_chunk(NodeNumber from, const Chunk& chunk);
+  void on_part(NodeNumber from, const ChunkPart& part);
+  void on_ack(NodeNumber from, const ChunkAck& ack);
   void on_pull_gone(NodeNumber from, const PullGone& gone);
   void on_ask(NodeNumber from, const AskSync& ask, const Partition& partition);
   void on_peer_down(NodeNumber node);
@@ -150,6 +162,7 @@ class Exchanges {
     bool held = false;     // The next chunk is requested when fewer large pulls are running.
     uint32_t unanswered = 0;
     uint64_t id = 0, scan = 0;
+    uint64_t taken = 0;  // This is the serial number of the last stored chunk of a streamed sync.
     // The version vector and leaf sums that this replica had when it chose `id`, for a sync by difference. A
     // repeated request sends the same values.
     crdt::Difference compared;
@@ -181,8 +194,19 @@ class Exchanges {
     std::optional<crdt::DotSet> told;
     uint64_t told_end = 0;
     Instant told_at;
+    // Before the delta with the number `checked`, this replica had the updates of `ordered` (check_order()).
+    uint64_t checked = 0;
+    crdt::DotSet ordered;
+    // A streamed scan has read `serial` chunks, and goes on at the cursor `next`, not before `due`. The
+    // chunks up to `taken` are stored, and the other chunks up to `rewound` are lost.
+    uint64_t serial = 0, serial_max = 0, taken = 0, rewound = 0;
+    Bytes next;
+    Instant due{INT64_MIN / 2};
+
+    bool has_credit() const { return serial < serial_max && !done && pull != 0; }
   };
   using Scans = std::map<uint64_t, Serving>;  // by scan number
+  enum class Step : uint8_t { done, later, failed };
 
   bool is_near(NodeNumber node) const { return node_.region_of(node) == node_.region; }
   void stop(PartitionId partition, storage::Batch& batch);
@@ -190,14 +214,22 @@ class Exchanges {
   bool is_from_former_replica(const Partition& partition, NodeNumber from, const Chunk& chunk) const;
   // These are in exchange_delegation.cc.
   bool is_delegated(PartitionId partition) const;
+  void redirect_delegation(PartitionId partition, NodeNumber source);
   bool is_long_sync(const Partition& partition, const Chunk& chunk, size_t factor = 1) const;
   bool try_postpone(const Partition& partition, const Chunk& chunk);
   bool try_delegate(Partition& partition, NodeNumber from, const Chunk& chunk);
+  // These are in exchange_streams.cc.
+  uint32_t credit_for(PartitionId id, const Running& running) const;
+  bool take_streamed(NodeNumber from, const Chunk& chunk);
+  void note_credit(Serving& serving, const Pull& pull) const;
+  void stream_to(NodeNumber to);
+  void tick_streams();
+  Step check_order(Partition& partition, Serving& serving) const;
 
   void start_next();
   void drop_departed();
   bool gives_way(PartitionId partition, const Running& running, bool silent) const;
-  void ask(PartitionId partition, Running& running);
+  void ask(PartitionId partition, Running& running, bool is_repeated = false);
   void compare(const Partition& partition, Running& running) const;
   bool begin(Partition& partition, Running& running, const Chunk& chunk, storage::Batch& batch) const;
   // Owns the bytes that an outgoing chunk refers to.
@@ -209,6 +241,8 @@ class Exchanges {
     Bytes next;
   };
   void answer(NodeNumber from, const Pull& pull, Instant heard);
+  bool must_wait_for_merge(const Partition& partition, NodeNumber to, bool is_lost) const;
+  Step send_chunk(Partition& partition, Scans::iterator scan, BytesView cursor);
   void answer_later(NodeNumber from, const Pull& pull, Instant heard);
   void answer_those_that_wait();
   static crdt::Difference difference(const Partition& partition, const Pull& pull);
@@ -289,7 +323,13 @@ class Exchanges {
   Instant looked_{INT64_MIN / 2};
   MovePace pace_;
   uint64_t next_pull_ = 0;
-  uint64_t chunks_ = 0;  // Counts the chunks that this process has staged, and those that it has merged.
+  uint64_t progress_ = 0;
+  ChunkSender sender_{node_, work_};
+  ChunkReceiver receiver_{node_, work_,
+                          [this](NodeNumber from, const Chunk& chunk) { return take_streamed(from, chunk); }};
+  Instant streamed_at_;
+  size_t streamed_bytes_ = 0;          // Streamed scans have read these bytes in the event at `streamed_at_`.
+  bool are_partitions_small_ = false;  // The rows of the latest streamed sync have fitted into one chunk.
 };
 
 }  // namespace atolldb::region

@@ -15,6 +15,11 @@ bool Exchanges::is_delegated(PartitionId id) const {
          (coordinator->delegation().is_running() || postponed_for(*partition) > Duration{});
 }
 
+// Requires: is_delegated().
+void Exchanges::redirect_delegation(PartitionId partition, NodeNumber source) {
+  if (!is_near(source)) wake_(partition)->coordinator()->delegation().on_offer(source);
+}
+
 Duration Exchanges::postponed_for(const Partition& partition) const {
   const auto at = postponed_.find(partition.id);
   Coordinator* coordinator = partition.coordinator();
@@ -74,7 +79,7 @@ void Exchanges::on_ask(NodeNumber from, const AskSync& ask, const Partition& par
   const Peer* source = node_.peers.find(ask.source);
   if (!ask.lacks.empty() && source != nullptr && source->up && !is_busy())
     want(partition.id, ask.source, false, ask.lacks);
-  work_.out.send(from, SyncState{partition.id, ask.epoch, partition.data().clock(), is_busy(), chunks_});
+  work_.out.send(from, SyncState{partition.id, ask.epoch, partition.data().clock(), is_busy(), progress_});
 }
 
 }  // namespace atolldb::region

@@ -60,7 +60,7 @@ void Exchanges::apply_some(PartitionId id) {
     if (*applied == Applied::later) return;
     if (*applied == Applied::all) return finish(partition, std::move(batch));
     journal_.commit_from_reserve(std::move(batch));
-    ++chunks_;
+    ++progress_;
     part_merged_(id);
   }
 }

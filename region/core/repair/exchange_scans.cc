@@ -39,8 +39,8 @@ bool commits_after_recovery(const NodeState& node, const Partition& partition) {
 
 // Returns whether only a coordinator may answer the pull. Any other replica may hold an update without its
 // predecessors, and the receiver's region would show that state (rule 48).
-bool needs_coordinator(const NodeState& node, NodeNumber from, const Pull& pull) {
-  return node.topology.placement.by_slots && node.region_of(from) != node.region && pull.lost_start == 0 &&
+bool needs_coordinator(const NodeState& node, NodeNumber from, bool is_lost) {
+  return node.topology.placement.by_slots && node.region_of(from) != node.region && !is_lost &&
          !canary("far_scan_anywhere");
 }
 
@@ -104,20 +104,14 @@ void Exchanges::on_pull(NodeNumber from, const Pull& pull) {
 void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   Partition* partition = wake_(pull.partition);
   if (partition == nullptr) return;
-  storage::LogPosition after;
   if (pull.lost_start != 0) {
     // The receiver must have the latest topology revision, which says for whom it may vote after recovery.
     if (node_.peers.find(from)->revision < node_.revision.number) return;
     // A recovering receiver is answered only after this node has logged that the receiver's earlier
     // incarnations no longer count (rule 16).
     if (!note_forgot_(from, pull.lost_start)) return;
-    after = node_.store.log_end();
   }
-  // The pull waits while this node merges the rows of another sync, as they are ahead of the version vector.
-  // Until that sync's deltas are logged, too, they may still be lost, so a remote node gets the rows only if
-  // it is recovering from a lost disk.
-  if (partition->rows_ahead() || (partition->staging.complete() && !is_near(from) && pull.lost_start == 0))
-    return answer_later(from, pull, heard);
+  if (must_wait_for_merge(*partition, from, pull.lost_start != 0)) return answer_later(from, pull, heard);
   auto serving = scans_.find(pull.scan);
   if (sends_move(*partition, from) && !pace_.allows(MovePace::Step::send, node_.now.monotonic)) {
     // The scan must not expire while other partitions use up the rate.
@@ -128,37 +122,65 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
     const auto same = [&](const auto& s) { return s.second.to == from && s.second.pull == pull.id; };
     serving = std::find_if(scans_.begin(), scans_.end(), same);  // If found, the first chunk was lost.
     if (serving == scans_.end()) {
-      if (needs_coordinator(node_, from, pull) && partition->coordinator() == nullptr)
+      if (needs_coordinator(node_, from, pull.lost_start != 0) && partition->coordinator() == nullptr)
         return work_.out.send(from, PullGone{pull.partition, pull.id});
       if (!admit_scan(*partition, from, pull)) return answer_later(from, pull, heard);
       serving = begin_scan(*partition, from, pull);
     }
   }
-  if (serving == scans_.end() || serving->second.to != from || serving->second.pull != pull.id)
-    return work_.out.send(from, PullGone{pull.partition, pull.id});
+  if (serving == scans_.end() || serving->second.to != from || serving->second.pull != pull.id) {
+    // The chunks that are still queued may complete the sync.
+    if (!sender_.is_under_way(from, pull.id)) work_.out.send(from, PullGone{pull.partition, pull.id});
+    return;
+  }
   serving->second.used = heard;
+  if (pull.credit > 0) {
+    note_credit(serving->second, pull);
+    return stream_to(from);
+  }
   if (is_under_way(serving->second, pull.cursor)) return;
+  if (send_chunk(*partition, serving, pull.cursor) == Step::later) answer_later(from, pull, heard);
+}
+
+// A pull waits while this node merges the rows of another sync, as they are ahead of the version vector.
+// Until that sync's deltas are logged, too, they may still be lost, so a remote node gets the rows only if
+// it is recovering from a lost disk.
+bool Exchanges::must_wait_for_merge(const Partition& partition, NodeNumber to, bool is_lost) const {
+  return partition.rows_ahead() || (partition.staging.complete() && !is_near(to) && !is_lost);
+}
+
+Exchanges::Step Exchanges::send_chunk(Partition& partition, Scans::iterator scan, BytesView cursor) {
+  Serving& serving = scan->second;
+  const NodeNumber to = serving.to;
+  const bool needs_order = needs_coordinator(node_, to, serving.lost) && is(kRows, cursor);
+  const Step order = needs_order ? check_order(partition, serving) : Step::done;
+  if (order == Step::later) return order;
   Chunk out;
   Held held;
-  out.cursor = pull.cursor;
-  const bool is_deposed = needs_coordinator(node_, from, pull) && !serving->second.told &&
-                          serving->second.epoch != partition->highest();
-  if (is_deposed || give_up_if_late(*partition, serving->second) ||
-      !fill(*partition, serving->second, serving->first, out, held)) {
-    if (held_.damaged.contains(pull.partition)) return;
-    serving->second.pull = 0;
-    serving->second.used = Instant{INT64_MIN / 2};  // The next tick with disk space ends the scan.
-    return work_.out.send(from, PullGone{pull.partition, pull.id});
+  out.cursor = cursor;
+  if (order == Step::failed || give_up_if_late(partition, serving) ||
+      !fill(partition, serving, scan->first, out, held)) {
+    if (held_.damaged.contains(partition.id)) return Step::failed;
+    work_.out.send(to, PullGone{partition.id, std::exchange(serving.pull, 0)});
+    serving.used = Instant{INT64_MIN / 2};  // The next tick with disk space ends the scan.
+    return Step::failed;
   }
-  if (!out.last && out.next == out.cursor)
-    return answer_later(from, pull, heard);  // The updates that were sent are not committed yet.
-  serving->second.done = out.last;
-  serving->second.sent_cursor = Bytes(pull.cursor);
-  serving->second.sent = node_.now.monotonic;
-  if (sends_move(*partition, from)) pace_.spend(MovePace::Step::send, out.units.size(), node_.now.monotonic);
-  if (!partition->members().has(from)) work_.counted.bytes_taught += out.units.size();
+  if (!out.last && out.next == out.cursor) return Step::later;  // The sent updates are not committed yet.
+  if (sends_move(partition, to)) pace_.spend(MovePace::Step::send, out.units.size(), node_.now.monotonic);
+  if (!partition.members().has(to)) work_.counted.bytes_taught += out.units.size();
   // The chunk is sent only when this node's log is synced, because the receiver will acknowledge its updates.
-  work_.out.send_when(std::max(after, node_.store.log_end()), from, out);
+  if (serving.has_credit()) {
+    out.serial = ++serving.serial;
+    serving.next = Bytes(out.next);
+    streamed_bytes_ += out.last ? out.units.size() : node_.clears.sync_chunk_bytes;
+    sender_.send(to, out);
+  } else {
+    serving.sent_cursor = Bytes(cursor);
+    serving.sent = node_.now.monotonic;
+    work_.out.send_when(node_.store.log_end(), to, out);
+  }
+  serving.done = out.last;
+  return Step::done;
 }
 
 // Returns whether the chunk that is requested again is still queued on a slow link. A copy would only queue
@@ -215,7 +237,8 @@ bool Exchanges::is_outside(const Partition& partition, NodeNumber to) const {
 bool Exchanges::admit_scan(const Partition& partition, NodeNumber to, const Pull& pull) {
   if (scans_.size() >= kScansMax || is_being_mended(node_, partition.id)) return false;
   if (partition.data().is_half_merged() && !canary("half_merged_is_scanned")) return false;
-  if (needs_coordinator(node_, to, pull) && !has_applied_all_committed(node_, partition)) return false;
+  if (needs_coordinator(node_, to, pull.lost_start != 0) && !has_applied_all_committed(node_, partition))
+    return false;
   const auto told = told_uncommitted_.find(partition.id);
   if (told == told_uncommitted_.end() || !is_outside(partition, to)) return true;
   if (pull.lost_start != 0 && needs_other_regions(partition)) return true;
@@ -243,6 +266,8 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   serving.clock = std::move(scan.clock);
   serving.vote = node_.own.standing == Standing::vote;
   serving.entered = partition.entered_deltas.begin_scan();
+  serving.checked = serving.entered;
+  serving.ordered = serving.clock;
   serving.far = !is_near(from);
   serving.outside = is_outside(partition, from);
   serving.lost = pull.lost_start != 0;

@@ -377,11 +377,15 @@ void Memory::lose(storage::Batch&& batch) {
   is_of_new_region_ = false;
   regaining_done_ = false;
   exchanged_.clear();
+  shared_.forget_all();
   join(std::move(batch));
 }
 
 void Memory::fetch_again(const std::set<PartitionId>& partitions, storage::Batch&& batch) {
-  for (const PartitionId partition : partitions) exchanged_.erase(partition);
+  for (const PartitionId partition : partitions) {
+    exchanged_.erase(partition);
+    shared_.forget(partition);
+  }
   journal_.commit(std::move(batch));
 }
 

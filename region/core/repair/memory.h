@@ -9,6 +9,7 @@
 #include <set>
 
 #include "region/core/repair/exchange.h"
+#include "region/core/repair/shared_fetches.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 
@@ -48,7 +49,9 @@ class Memory {
   // A region's history begins with its oldest disk, so nodes take over the earliest gap of their region.
   void on_gap(NodeNumber from, const HistoryGap& gap);
   // A complete exchange that regains memory has ended.
-  void on_exchanged(const Exchanges::Pulled& pulled);
+  void on_exchanged(const Partition& partition, const Exchanges::Pulled& pulled);
+  void on_ask_fetch(NodeNumber from, const AskFetch& ask, const Partition& partition);
+  void on_fetch_state(NodeNumber from, const FetchState& state) { shared_.on_state(from, state); }
   // A damaged row: the node begins a new start without memory, in the running process. Commits `batch`, which
   // has what was forgotten.
   void lose(storage::Batch&& batch);
@@ -101,6 +104,8 @@ class Memory {
   void log_earlier_disk(EarlierDisk earlier);
   void join(storage::Batch&& batch);
   void regain();
+  bool has_far_data(const Partition& partition) const;
+  bool share_fetch(const Partition& partition);
   crdt::Hlc lowest_next_stamp() const;
   void set_gap(const HistoryGap& gap);
   static uint32_t needed(const RingMembers& ring, NodeNumber self);
@@ -123,6 +128,7 @@ class Memory {
   Peers& peers_;
   Exchanges& exchanges_;
   Partitions partitions_;
+  SharedFetches shared_{node_, work_, exchanges_};
   uint32_t disk_start_ = 0;
   storage::LogPosition disk_position_;
   storage::Batch on_joining_;

@@ -118,12 +118,32 @@ bool Memory::regained(const Partition& partition) const {
   const auto have = [&](NodeNumber node) { return done.any.contains(node); };
   const auto is_done = [&](NodeNumber node) { return have(node) || (is_of_new_region_ && !peers_.up(node)); };
   if (!std::ranges::all_of(witnesses(partition), is_done)) return false;
-  if (hold_all_committed(partition, done.with_vote)) return true;
-  const auto far = far_witnesses(partition);
-  return std::ranges::all_of(far, have) && (!far.empty() || !node_.has_other_regions());
+  return hold_all_committed(partition, done.with_vote) || has_far_data(partition);
 }
 
-void Memory::on_exchanged(const Exchanges::Pulled& pulled) {
+bool Memory::has_far_data(const Partition& partition) const {
+  const auto done = exchanged_.find(partition.id);
+  const auto gave = [&](NodeNumber n) { return done != exchanged_.end() && done->second.any.contains(n); };
+  const auto far = far_witnesses(partition);
+  return std::ranges::all_of(far, gave) && (!far.empty() || !node_.has_other_regions());
+}
+
+// Tries to get the other regions' data from a local replica. Returns false if this node has to fetch it.
+bool Memory::share_fetch(const Partition& partition) {
+  const SharedFetches::Outcome outcome = shared_.advance(partition);
+  Done& done = exchanged_[partition.id];
+  done.any.insert(outcome.sources.begin(), outcome.sources.end());
+  done.with_vote.insert(outcome.sources.begin(), outcome.sources.end());
+  return !outcome.must_fetch;
+}
+
+void Memory::on_ask_fetch(NodeNumber from, const AskFetch& ask, const Partition& partition) {
+  const bool is_fetching = own_.joining || (regaining() && !has_far_data(partition) && !regained(partition));
+  shared_.on_ask(from, ask, partition, is_fetching);
+}
+
+void Memory::on_exchanged(const Partition& partition, const Exchanges::Pulled& pulled) {
+  shared_.on_pulled(partition, pulled);
   Done& done = exchanged_[pulled.partition];
   done.any.insert(pulled.from);
   if (pulled.vote) done.with_vote.insert(pulled.from);
@@ -155,7 +175,8 @@ void Memory::regain() {
     };
     want(witnesses(*partition), !last_resort);
     // A replica that was pulled before it became a voter may have been empty then, so it is pulled again.
-    if (last_resort) want(needs_far ? far_witnesses(*partition) : witnesses(*partition), true);
+    if (last_resort && !needs_far) want(witnesses(*partition), true);
+    if (needs_far && !share_fetch(*partition)) want(far_witnesses(*partition), true);
   }
   if (!all || regaining_done_ || !node_.held.damaged.empty()) return;
   regaining_done_ = true;

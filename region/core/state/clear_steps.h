@@ -26,6 +26,7 @@ struct ClearSteps {
   size_t merged_a_step = 1'024;
   size_t append_bytes_max = 16U << 10;  // after which a stream's updates go on in another message
   size_t sync_chunk_bytes = 256U << 10;
+  size_t sync_grant_bytes = 16U << 20;   // A node grants this much to all senders of syncs (rule 94).
   size_t own_sync_chunks_max = 16;       // A coordinator leaves a longer sync to its followers (rule 51).
   size_t spilled_from_bytes = 2U << 20;  // A partition's snapshot then moves its earlier rows to the store.
   // A sync waits this long for missing followers. Self-healing usually begins after ten minutes.

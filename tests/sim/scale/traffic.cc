@@ -39,6 +39,10 @@ Cause cause_of_region(region::MessageType type) {
     case Type::offer:
     case Type::pull:
     case Type::chunk:
+    case Type::chunk_part:
+    case Type::chunk_ack:
+    case Type::ask_fetch:
+    case Type::fetch_state:
     case Type::pull_gone:
       return Cause::exchange;
     case Type::forward:
@@ -96,6 +100,7 @@ bool brings_data(uint64_t type) {
          type == static_cast<uint64_t>(region::MessageType::stream_append) ||
          type == static_cast<uint64_t>(region::MessageType::late) ||
          type == static_cast<uint64_t>(region::MessageType::chunk) ||
+         type == static_cast<uint64_t>(region::MessageType::chunk_part) ||
          type == static_cast<uint64_t>(wan::MessageType::batch) ||
          type == static_cast<uint64_t>(wan::MessageType::parcel);
 }
