@@ -9,7 +9,7 @@ import tree
 
 # What the cores see of storage: the interface, and the bookkeeping over its log that has no file of its own.
 STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/interface/delta_stream.h",
-         "storage/interface/write_throttle.h"]
+         "storage/interface/write_throttle.h", "storage/interface/link_window.h"]
 
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
