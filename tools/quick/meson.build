@@ -60,11 +60,12 @@ meson.add_install_script('sh', '-c', 'printf "%s\\n" "" "$@" >&2', 'sh',
 
 foreach name, entry : precompiled
   shared_args = [entry[1], '-fPIC', '-pthread']
-  header = custom_target(name + '.pch', input: 'precompile.py', output: name + '.pch', depfile: name + '.d',
+  # Objects depend on the generated source, so Ninja must know that this command writes it.
+  header = custom_target(name + '.pch', input: 'precompile.py', output: [name + '.pch', name + '.h'], depfile: name + '.d',
     # The version makes Ninja compile the header again after an upgrade of Clang.
-    command: [find_program('python3'), '@INPUT@', '@OUTPUT@', ','.join(entry[0]), clang.cmd_array(), shared_args,
+    command: [find_program('python3'), '@INPUT@', '@OUTPUT0@', ','.join(entry[0]), clang.cmd_array(), shared_args,
               get_option('cpp_args'), '-std=' + get_option('cpp_std'), '-I' + source_from_build.stdout().strip(),
               '-D_GLIBCXX_ASSERTIONS', '-D_FILE_OFFSET_BITS=64', '-DATOLL_CLANG=' + clang.version()])
-  pch += {name: declare_dependency(sources: header,
+  pch += {name: declare_dependency(sources: header[0],
     compile_args: shared_args + ['-include-pch', 'tools/quick' / name + '.pch'])}
 endforeach
