@@ -28,7 +28,7 @@ def known(kind: str, name: str, names: set[str]) -> str:
     spelled = name.replace(":", "_")
     if spelled not in names:
         similar = sorted(other for other in names if spelled in other) or difflib.get_close_matches(spelled, names)
-        sys.exit(f'found no {kind} "{name}"; `tools/test --full --long --list` names the tests'
+        sys.exit(f'found no {kind} "{name}"; `tools/test --long --list` names the tests, of which a few need --full'
                  + "".join(f"\n  similar: {other}" for other in similar[:10]))
     return spelled
 
