@@ -19,10 +19,12 @@ constexpr size_t kExamplesMax = 10;
 
 using Held = std::optional<Bytes>;
 
-// One node, read by key: what it holds itself, whoever coordinates.
+// One node, read by key: what it holds itself, whoever coordinates. A stretched cluster refuses
+// local reads, so the node asks a quorum there.
 class NodeReader {
  public:
-  NodeReader(client::Client& client, NodeNumber node) : client_(client), node_(node) {}
+  NodeReader(client::Client& client, NodeNumber node, bool is_local)
+      : client_(client), node_(node), is_local_(is_local) {}
 
   // The values of `keys`, in order.
   Result<std::vector<Held>> get(const std::vector<Bytes>& keys) {
@@ -63,11 +65,11 @@ class NodeReader {
   }
 
  private:
-  static region::Request read_of(region::Op op, const Bytes& key) {
+  region::Request read_of(region::Op op, const Bytes& key) const {
     region::Request request;
     request.op = op;
     request.key = key;
-    request.local = true;
+    request.local = is_local_;
     request.deadline_ms = kDeadlineMs;
     return request;
   }
@@ -83,6 +85,7 @@ class NodeReader {
 
   client::Client& client_;
   const NodeNumber node_;
+  const bool is_local_;
   std::mutex mutex_;
   std::condition_variable changed_;
   uint32_t under_way_ = 0;
@@ -112,7 +115,7 @@ class Audit {
   }
 
   Status read(client::Client& client, const topology::Node& node) {
-    NodeReader reader(client, node.number);
+    NodeReader reader(client, node.number, !topology_.is_stretched());
     if (Status read = read_strings(reader, node); !read) return read;
     return read_sets(reader, node);
   }
