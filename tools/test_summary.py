@@ -33,8 +33,8 @@ UNCOUNTED_SKIP = re.compile(r"^(?:setUp(?:Class|Module) |  \S).* \.\.\. skipped 
 UNITTEST_PASS = re.compile(r"(?:^|\.\.\. )ok$", re.M)
 REASON = re.compile(r"^ *skipped: (.+)$", re.M)
 NO_REASON = "the test gave no reason"
-# No package removes these reasons, so --complete accepts them.
-UNAVOIDABLE = re.compile("suite long|tmpfs|CAP_SYS_NICE|this kernel|page faults|machine is so busy|sanitizers")
+# No package of .ci/run removes these reasons, so --complete accepts them.
+UNAVOIDABLE = re.compile("suite long|tmpfs|CAP_SYS_NICE|this kernel|page faults|so busy|sanitizers|ATOLL_REDIS_8")
 
 # What a test has to say at the end of them all; and RapidCheck's word for each law.
 FIGURES = re.compile(r"^figures: (.+)$", re.M)

@@ -6,13 +6,16 @@ import json
 import os
 import random
 import re
+import shutil
 import tempfile
+import unittest
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
 from redis_server import RedisServer
 from resp_client import Client
 from upgrade_test import RELEASE_0_4, build_release
 
+REDIS_8 = os.environ.get("ATOLL_REDIS_8", "redis-server-8")
 LATER = 4_000_000_000
 RUN_IN_SCRIPT = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))"
 LISTED = """
@@ -116,6 +119,7 @@ class TwoRegions(SharedClusterTest):
         replicas = self.cluster.atoll("inspect", key, "--json", check=False)
         return max(map(int, re.findall(r'"field_count": ?(\d+)', replicas)))
 
+    @unittest.skipUnless(shutil.which(REDIS_8), "runs only if ATOLL_REDIS_8 names a server of Redis 8.8")
     def test_commands_agree_with_redis(self):
         dice = random.Random(1)
         commands = [line.split() for line in LISTED.strip().split("\n")]
@@ -123,7 +127,7 @@ class TwoRegions(SharedClusterTest):
             several = [random_command(dice) for _ in range(3)]
             commands += [["MULTI"], *several, ["EXEC"]] if dice.random() < 0.5 else several
             commands += [["HPEXPIRETIME", "h", *fields(*"abc")], ["HMGET", "h", *"abc"]]
-        with RedisServer(program=os.environ.get("ATOLL_REDIS_8", "redis-server-8")) as redis:
+        with RedisServer(program=REDIS_8) as redis:
             reference = self.enterContext(Client(redis.port))
             for protocol in (2, 3):
                 for client in (reference, self.eu):
