@@ -20,8 +20,7 @@ FLAGS = ["-std=c++20", "-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wno-missi
          "-DMSGPACK_NO_BOOST", '-DATOLL_VERSION="0"']
 # Sources also get the flags of their targets and libraries.
 SOURCE_FLAGS = FLAGS + ["-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-DTOML_HEADER_ONLY=0", '-DATOLL_SOURCE_DIR=""',
-                        '-DATOLL_GOLDEN_DIR=""', "-isystem", "/usr/include/liblzf", "-isystem", "/usr/include/lua5.1",
-                        "-idirafter", "tests/catch3"]
+                        '-DATOLL_GOLDEN_DIR=""', "-isystem", "/usr/include/liblzf", "-idirafter", "tests/catch3"]
 # A source of a fixed name, so that ccache knows it again.
 NOTHING = os.path.join(os.path.dirname(os.path.abspath(__file__)), "nothing.cc")
 
