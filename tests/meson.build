@@ -61,6 +61,7 @@ subdir('packages')
 subdir('containers')
 subdir('cluster')
 subdir('console')
+test('verdict of the endurance benchmark', python, args: files('bench/endurance_test.py'), suite: ['fast', 'tools'])
 # Nobody should measure the quick profile.
 if not quick
   subdir('bench')

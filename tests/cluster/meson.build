@@ -109,7 +109,6 @@ test('cluster lag figures', python, args: [files('lag_figures_test.py')], env: c
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster lag figures, full size', python, args: [files('lag_figures_test.py'), '--long', 'SlowLink'],
   env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
-test('verdict of the endurance benchmark', python, args: files('../bench/endurance_test.py'), suite: ['fast', 'tools'])
 test('cluster key counts', python, args: [files('key_counts_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster newer commands', python, args: [files('newer_commands_test.py')], env: cluster_environment,
