@@ -1,6 +1,7 @@
 # The files that hold canaries, apart: tests/canaries compiles all of these once more, and takes none from here.
 storage_with_canaries = files(
   'checkpointer.cc',
+  'interface/link_window.cc',
   'logged_store.cc',
   'log/log_format.cc',
   'log/log_recovery.cc',

@@ -572,6 +572,7 @@ Output Engine::take_output() {
   if (impl_->audit_port) impl_->audit_port->flush();
   impl_->broker.flush(impl_->node.state().now.monotonic);
   impl_->streams.flush(impl_->node.state().now);
+  impl_->node.work().load.stall_ms = impl_->streams.stall_ms(impl_->node.state().now.monotonic);
   Output out;
   if (impl_->broker.message_bytes() > 0) out.messages = impl_->broker.take_messages();
   std::vector<std::pair<NodeNumber, Bytes>> frames;

@@ -301,7 +301,8 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const topology::Node* const self = state.revision.file.find(state.self);
   // A process that has just started does not know yet which updates other regions have.
   const bool has_asked =
-      state.joined_at.ns > INT64_MIN && state.now.monotonic - state.joined_at > Duration::seconds(10);
+      state.joined_at.ns > INT64_MIN &&
+      (state.now.monotonic - state.joined_at > Duration::seconds(10) || streams.are_all_open());
   const auto alone = has_asked ? streams.alone() : wan::Streams::Alone();
   const uint64_t alone_since_ms = alone.oldest ? alone.oldest->wall_ms() : now_ms;
   const bool is_leaving =
@@ -333,6 +334,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                             {"backlog_syncs", lag.backlog_syncs},
                             {"streams_open", lag.partitions_open},
                             {"streams", lag.partitions}};
+    if (!state.compatibility.allows(region::Feature::paced_links)) regions[region.name].erase("limit");
   }
   json status{
       {"node", state.name_of(state.self)},

@@ -28,7 +28,10 @@ bool WanPort::is_backed_up(NodeNumber node) const {
 
 void WanPort::send(NodeNumber to, BytesView message) {
   node_.work().out.send_encoded(to, message);
-  if (!is_backed_up(to) || !wan::is_acknowledgement(message)) return;
+  if (is_backed_up(to) && wan::is_acknowledgement(message)) send_copy(to, message);
+}
+
+void WanPort::send_copy(NodeNumber to, BytesView message) {
   Bytes& frame = copies_[to];
   if (frame.empty()) frame = node_.frame_header().append(region::kCopiesMark);
   frame += message;

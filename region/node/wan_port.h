@@ -102,6 +102,7 @@ class WanPort final : public wan::Port {
   wan::LeafWeight weigh_leaf(PartitionId partition, uint32_t leaf, const crdt::DotSet& lacks,
                              size_t rows_max) override;
   void send(NodeNumber to, BytesView message) override;
+  void send_copy(NodeNumber to, BytesView message) override;
   void send_huge(NodeNumber to, Bytes&& batch) override { node_.work().out.send_huge(to, std::move(batch)); }
   BytesView borrow(PartitionId partition, const storage::Outbox::Entry& entry) override;
   std::optional<storage::LogPosition> withheld() const override;

@@ -36,6 +36,10 @@ class DeltaStream {
 
   const crdt::DotSet& acked() const { return acked_; }
   bool caught_up(const Outbox& outbox) const { return next_ >= outbox.end(); }
+  // Returns where the next entry to be sent stands in the log. Requires: the outbox is not empty.
+  LogPosition next_position(const Outbox& outbox) const {
+    return outbox.at(std::clamp(next_, outbox.begin(), outbox.end() - 1)).at;
+  }
   uint64_t behind(const Outbox& outbox) const {
     return outbox.end() - std::max(first_unacked_, outbox.begin());
   }

@@ -477,6 +477,8 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: lanes, between regions", acknowledgements_pass_other_stream},
       {"commit: paced, busy regions", busy_regions_starve_no_partition},
       {"commit: paced, slow link", slow_link_queues_little},
+      {"commit: paced, both ways", slow_link_is_busy_both_ways},
+      {"commit: paced, oldest first", oldest_updates_leave_first},
       {"commit: paced, slow receiver", slow_receiver_bounds_its_queue},
       {"commit: paced, blocked partition", blocked_partition_leaves_window},
       {"commit: paced, receipts", receipt_names_only_commits},

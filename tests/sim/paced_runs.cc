@@ -112,6 +112,34 @@ void slow_link_queues_little(uint64_t seed) {
   expect(s.link_of(1)["behind_ms"] == 0, "a lag is reported after its end");
 }
 
+// The first region uses 70 % of its direction. The second region overloads the opposite direction, with small
+// or with large values.
+void slow_link_is_busy_both_ways(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed));
+  const uint64_t rate = 100'000 + s.dice.below(400'000), values_a_second = seed % 2 == 0 ? 2 : 50;
+  for (uint32_t from = 0; from < 2; ++from) s.world.slow_down(from, 1 - from, rate);
+  for (uint64_t i = 0; i < 25 * values_a_second; ++i) s.write(1, s.key_in(0), rate / values_a_second);
+  const Instant began = s.world.now();
+  s.expect_no_starving(0, Duration::seconds(22), Duration::seconds(2), [&] {
+    for (uint32_t i = 0; i < 7; ++i) s.write(0, s.key_in(i % PacedStage::kPartitions), rate / 100);
+  });
+  s.world.run_until(began + Duration::seconds(30));
+  expect(s.link_of(1)["lag_entries"] == 0, "the overloaded direction is not kept busy");
+}
+
+// The old updates of one partition need five seconds, and the other partitions then get as much each.
+void oldest_updates_leave_first(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed));
+  s.world.slow_down(0, 1, 100'000);
+  std::vector<Bytes> keys;
+  for (uint32_t i = 0; i < 400; ++i) {
+    s.write(0, keys.emplace_back(s.key_in(i / 100)), 5'000);
+    s.world.run_for(Duration::millis(1));
+  }
+  s.world.run_for(Duration::seconds(9));
+  expect(s.has_arrived(keys[99]), "newer updates pass the oldest ones");
+}
+
 // The receiver commits about 128 KiB a second, so parcels wait for longer than a stream's timeout.
 void slow_receiver_bounds_its_queue(uint64_t seed) {
   PacedStage s(seed, 1, distance_ms_of(seed));

@@ -8,6 +8,8 @@ namespace atolldb::sim {
 
 void busy_regions_starve_no_partition(uint64_t seed);
 void slow_link_queues_little(uint64_t seed);
+void slow_link_is_busy_both_ways(uint64_t seed);
+void oldest_updates_leave_first(uint64_t seed);
 void slow_receiver_bounds_its_queue(uint64_t seed);
 void blocked_partition_leaves_window(uint64_t seed);
 void receipt_names_only_commits(uint64_t seed);

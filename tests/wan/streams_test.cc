@@ -148,6 +148,9 @@ TEST_CASE("streams: a sender reports its lag and falls silent, the receiver adds
   Bytes report;
   encode(wan::Shipped{0, {}, 29'000}, report);
   regions.b.handle_message({Instant{0}, 1'000}, report);
+  Bytes after_restart;
+  encode(wan::Shipped{.partitions = {}, .lag_ms = 0, .is_partial = true}, after_restart);
+  regions.b.handle_message({Instant{0}, 1'000}, after_restart);
   CHECK(regions.b.lag().behind_ms == 29'000);
   regions.cut();
   regions.run_for(Duration::millis(10'500));

@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "crdt/base/canary.h"
+#include "storage/interface/link_window.h"
 
 namespace atolldb::wan {
 
@@ -124,7 +125,8 @@ Receipt InboundLinks::receipt_for(Instant now, const Sender& sender) const {
           .committed = sender.committed,
           .window_bytes = window,
           .room_bytes = window - std::min(window, sender.queued_bytes),
-          .delay_us = static_cast<uint32_t>(delay_us)};
+          .delay_us = static_cast<uint32_t>(delay_us),
+          .arrived_ms = storage::LinkWindow::reading_ms(sender.received_at)};
 }
 
 std::vector<InboundLinks::Answer> InboundLinks::take_receipts(Instant now, bool only_urgent) {

@@ -83,9 +83,10 @@ struct Receipt {
   uint64_t window_bytes = 0;
   uint64_t room_bytes = 0;  // The parcels above `received` may have this many bytes.
   uint32_t delay_us = 0;    // the time since the parcel `received` has arrived
+  uint32_t arrived_ms = 0;  // when that parcel has arrived, by the receiver's monotonic clock
   uint32_t stall_ms = 0;    // The receiver's event loop has recently been this late.
   void fields(auto& io) {
-    io(process, received, first_open, committed, window_bytes, room_bytes, delay_us, stall_ms);
+    io(process, received, first_open, committed, window_bytes, room_bytes, delay_us, arrived_ms, stall_ms);
   }
 };
 // Says whether the receiver of a stream has updates that it could not apply yet, and has queued or dropped.
@@ -180,10 +181,11 @@ struct Shipped {
   BytesView partitions;   // a bit for each partition
   // This is the age of the sender's oldest update that the receiver's region has not acknowledged (rule 99).
   uint64_t lag_ms = kUnknownLag;
+  bool is_partial = false;  // The lag may be longer, because some of the sender's streams are still opening.
   static constexpr uint64_t kUnknownLag = UINT64_MAX;  // The sender is older than format 16.
   void fields(auto& io) {
     io(until_ms, partitions);
-    io.behind(lag_ms != kUnknownLag, lag_ms);
+    io.behind(lag_ms != kUnknownLag, lag_ms, is_partial);
   }
 };
 // Asks for a Reached as soon as the receiver's region has committed `dots` (confirmations.h).

@@ -13,17 +13,35 @@ constexpr uint64_t kParcelBytesMax = 64U << 10;
 // A frame arrives only as a whole. With several parcels in a window, the link stays busy during a receipt.
 constexpr uint64_t kParcelsOfWindow = 4;
 constexpr Duration kProbeLinkAfter = Duration::seconds(1);
+constexpr uint64_t kRoundRobinEvery = 3;  // parcels
+constexpr uint64_t kWindowsOfRound = 4;   // One turn of each partition fills at most this many windows.
 }  // namespace
+
+void OutboundLink::add_turn(const Turn& turn) { turns_.push_back(turn); }
+
+// Sending the oldest updates first keeps the lag short. Some parcels go round the partitions instead, so that
+// the backlog of one partition does not hold up the new updates of the other partitions.
+std::pair<PartitionId, uint64_t> OutboundLink::take_turn() {
+  const bool goes_round = (last_number_ % kRoundRobinEvery == 0 && !canary("partition_keeps_link")) ||
+                          canary("oldest_update_not_preferred");
+  const auto next =
+      has_backlog_ && !goes_round ? std::ranges::min_element(turns_, {}, &Turn::oldest) : turns_.begin();
+  const std::pair turn(next->partition, 1 + window_.bytes() * kWindowsOfRound / turns_.size());
+  turns_.erase(next);
+  return turn;
+}
 
 uint64_t OutboundLink::room() const {
   if (in_flight_ >= granted_room_ && !canary("grant_ignored")) return 0;
   if (canary("link_not_paced")) return kParcelBytesMax;
-  if (window_.room(in_flight_) == 0) return 0;
+  // A second parcel may always follow a large update, or the link would idle during the update's receipt.
+  const bool is_second = last_number_ == received_ + 1 && !window_.is_measuring();
+  if (window_.room(in_flight_) == 0 && !is_second) return 0;
   return std::min(window_.bytes() / kParcelsOfWindow, kParcelBytesMax);
 }
 
 bool OutboundLink::needs_probe(Instant now, Duration delay) const {
-  if (window_.is_measuring() && received_ == last_number_) return true;
+  if ((window_.is_measuring() || wants_probe_) && received_ == last_number_) return true;
   return !is_idle() && now - waits_since_ > kProbeLinkAfter + delay && (!sent_.empty() || room() == 0) &&
          !canary("lost_receipt_not_probed");
 }
@@ -31,6 +49,7 @@ bool OutboundLink::needs_probe(Instant now, Duration delay) const {
 void OutboundLink::note_sent(Instant now, Parcel& parcel, uint64_t bytes, std::vector<Part>&& parts) {
   const bool is_probe = parts.empty(), is_alone = received_ == last_number_;
   if (is_probe || sent_.empty()) waits_since_ = now;
+  wants_probe_ = false;
   in_flight_ += bytes;
   parcel.number = ++last_number_;
   parcel.is_urgent = parcel.is_urgent || is_probe || window_.is_measuring() ||
@@ -45,15 +64,15 @@ std::vector<OutboundLink::Part> OutboundLink::note_receipt(Instant now, uint64_t
   heard_ = waits_since_ = now;
   granted_room_ = receipt.room_bytes;
   granted_window_ = receipt.window_bytes;
-  // Each event loop can delay both the parcel and its receipt.
-  const Duration stalls = (own_stall + Duration::millis(receipt.stall_ms)) * 2;
+  const Duration stalls = own_stall + Duration::millis(receipt.stall_ms);
   for (Sent& sent : sent_) {
     if (sent.number <= received_ || sent.number > receipt.received) continue;
     in_flight_ -= sent.bytes;
     sent.received = now;
     if (sent.number == receipt.received)
       window_.note(now, agreed_ms,
-                   {sent.at, now - sent.at - Duration::micros(receipt.delay_us), sent.in_flight, stalls});
+                   {sent.at, now - sent.at - Duration::micros(receipt.delay_us), sent.in_flight,
+                    receipt.arrived_ms, stalls});
   }
   received_ = receipt.received;
   std::vector<Part> committed;

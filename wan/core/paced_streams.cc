@@ -16,6 +16,7 @@ constexpr uint64_t kAdmittedBytesMin = 128U << 10, kAdmittedBytesMax = 4U << 20;
 constexpr uint64_t kShareOfOtherRegion = 2;
 // A blocked partition still gets this much, because a later delete or an update of another key may pass.
 constexpr uint64_t kBlockedPartitionBytes = 4U << 20;
+constexpr Duration kDoubtfulRoundTrip = Duration::millis(500);
 constexpr int64_t kBeatMsMax = 20, kStallMsMax = 500;
 }  // namespace
 
@@ -56,6 +57,16 @@ void Streams::choose_beat() {
   while (beat_ms_ > 1 && Duration::millis(3 * beat_ms_) > shortest.value_or(Duration{})) beat_ms_ /= 2;
 }
 
+// An idle link takes no further measurement, and its only one may have waited behind a large frame.
+void Streams::repeat_doubtful_measurements() {
+  for (auto& [node, link] : outbound_) {
+    if (link.round_trip() < kDoubtfulRoundTrip || !link.is_idle() || !port_.up(node)) continue;
+    link.ask_for_probe();
+    busy_links_.insert(node);
+    has_outbound_news_ = true;
+  }
+}
+
 void Streams::skip_beat(Now now) {
   now_ = now;
   if (!fresh_.empty() && !canary("awaited_update_waits_for_beat")) send_fresh();
@@ -83,9 +94,10 @@ void Streams::pump(PartitionId partition, Sending& sending) {
   if (!may_send(partition, sending)) return;
   if (!port_.paces_links()) return send_unpaced(partition, sending);
   if (std::exchange(sending.queued_for, sending.target) == sending.target) return;
-  std::deque<PartitionId>& turns = outbound_[sending.target].turns;
-  if (turns.empty()) busy_links_.insert(sending.target);
-  turns.push_back(partition);
+  OutboundLink& link = outbound_[sending.target];
+  if (!link.has_turns()) busy_links_.insert(sending.target);
+  const storage::Outbox& outbox = port_.outbox(partition);
+  link.add_turn({partition, outbox.empty() ? storage::LogPosition{} : sending.stream.next_position(outbox)});
   has_outbound_news_ = true;
 }
 
@@ -112,12 +124,13 @@ void Streams::send_parcels(NodeNumber to, OutboundLink& link, SharedBatches& sha
     send_large(to, encode_around(parcel, std::move(filling.batches)));
   };
   if (port_.up(to) && link.needs_probe(now_.monotonic, port_.delay(to))) send_parcel({});
-  for (uint64_t room = link.room(); room > 0 && !link.turns.empty(); room = link.room()) {
+  for (uint64_t room = link.room(); room > 0 && link.has_turns(); room = link.room()) {
     Filling filling;
-    while (filling.batches.size() < room && !link.turns.empty())
+    while (filling.batches.size() < room && link.has_turns())
       take_turn(to, link, room - filling.batches.size(), filling, shared);
     if (!filling.parts.empty()) send_parcel(std::move(filling));
   }
+  link.end_burst();
 }
 
 void Streams::send_large(NodeNumber to, Bytes&& message) {
@@ -130,8 +143,8 @@ void Streams::send_large(NodeNumber to, Bytes&& message) {
 // Adds a batch of the link's next partition to the parcel. A partition with more updates queues again.
 void Streams::take_turn(NodeNumber to, OutboundLink& link, size_t bytes_max, Filling& filling,
                         SharedBatches& shared) {
-  const PartitionId partition = link.turns.front();
-  link.turns.pop_front();
+  const auto [partition, turn_bytes] = link.take_turn();
+  bytes_max = std::min<size_t>(bytes_max, turn_bytes);
   const auto at = sending_.find({partition, port_.region_of(to)});
   if (at == sending_.end() || at->second.queued_for != to) return;
   Sending& sending = at->second;
@@ -146,7 +159,7 @@ void Streams::take_turn(NodeNumber to, OutboundLink& link, size_t bytes_max, Fil
   filling.is_urgent = filling.is_urgent || sending.stream.is_half_full(port_.outbox(partition));
   if (filling.batches.size() - begin < bytes_max) return;
   sending.queued_for = to;
-  link.turns.insert(canary("partition_keeps_link") ? link.turns.begin() : link.turns.end(), partition);
+  link.add_turn({partition, sending.stream.next_position(port_.outbox(partition))});
 }
 
 // A partition's streams to different regions are usually at the same position, and share one encoded batch.
@@ -170,7 +183,7 @@ void Streams::on(const Receipt& m) {
   has_outbound_news_ = true;
   const RegionId region = port_.region_of(from_);
   const uint32_t process = port_.process(from_);
-  const Duration stall = Duration::millis(static_cast<int64_t>(stall_ms_.max(now_.monotonic)));
+  const Duration stall = Duration::millis(stall_ms(now_.monotonic));
   for (const auto& part : link->second.note_receipt(now_.monotonic, port_.agreed_time_ms(now_), stall, m)) {
     const auto at = sending_.find({part.partition, region});
     if (at == sending_.end() || !port_.coordinates(part.partition)) continue;
@@ -249,8 +262,13 @@ void Streams::admit(const InboundLinks::Id& id, BytesView batches) {
 
 void Streams::send_receipts(bool only_urgent) {
   for (auto& [to, receipt, committed] : inbound_.take_receipts(now_.monotonic, only_urgent)) {
-    receipt.stall_ms = static_cast<uint32_t>(stall_ms_.max(now_.monotonic));
-    send(to, receipt);
+    receipt.stall_ms = stall_ms(now_.monotonic);
+    Bytes message;
+    encode(receipt, message);
+    port_.send(to, message);
+    const auto opposite = outbound_.find(to);
+    if (opposite != outbound_.end() && opposite->second.is_overfull() && !port_.is_backed_up(to))
+      port_.send_copy(to, message);
     for (const auto& [partition, dots] : committed) {
       const auto at = receiving_.find({partition, port_.region_of(to)});
       if (at != receiving_.end() && at->second.sender == to) at->second.told.join(dots);

@@ -129,6 +129,8 @@ class Port {
   // Returns the format of dot sets that every node of the cluster reads.
   virtual crdt::DotForm dot_form() const = 0;
   virtual void send(NodeNumber to, BytesView message) = 0;
+  // Sends a copy of an acknowledgement past the frames that wait for the link. The copy may be lost.
+  virtual void send_copy(NodeNumber /*to*/, BytesView /*message*/) {}
   // Puts the following messages into a new frame, so that the earlier messages can arrive without them.
   virtual void end_frame(NodeNumber /*to*/) {}
   // Works like send(), but may use the batch's memory for the frame.

@@ -13,6 +13,7 @@ namespace atolldb::wan {
 namespace {
 constexpr size_t kExtendedMax = 4u << 20;  // Larger frames get no Shipped: appending would copy them.
 constexpr uint64_t kLimitedLagMs = 1'000;  // A shorter lag needs no explanation.
+constexpr uint32_t kSweepsOfStart = 3;  // A node that has just started is about to take its partitions back.
 constexpr Duration kSlowCommit = Duration::millis(500), kReportLagEvery = Duration::millis(300);
 
 // Returns the timestamp of the oldest update of `dots`, which is the lowest dot of one of their actors.
@@ -65,10 +66,11 @@ std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionI
 
 // Returns the age of the stream's oldest unacknowledged update. `until_ms` is the result of
 // shipped_until_ms().
-uint64_t Streams::lag_ms(const Key& key, std::optional<uint64_t> until_ms) const {
+std::optional<uint64_t> Streams::lag_ms(const Key& key, std::optional<uint64_t> until_ms) const {
   // A new coordinator does not know what the region has until the region has had time to answer.
   const auto at = sending_.find(key);
-  if (at == sending_.end() || (!at->second.open && now_.monotonic - at->second.created < kPatience)) return 0;
+  if (at == sending_.end() || (!at->second.open && now_.monotonic - at->second.created < kPatience))
+    return std::nullopt;
   const uint64_t now_ms = port_.agreed_time_ms(now_);
   if (!until_ms) {
     crdt::DotSet lacks = of_region(port_.committed(key.first), port_.region());
@@ -105,9 +107,12 @@ void Streams::report_changing_lag() {
 void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& coordinated) {
   Bytes partitions;
   uint64_t until_ms = port_.agreed_time_ms(now_), longest_ms = 0;
+  bool is_partial = coordinated.empty() && sweeps_ < kSweepsOfStart;
   for (const PartitionId partition : coordinated) {
     const auto ms = shipped_until_ms(partition, region);
-    longest_ms = std::max(longest_ms, lag_ms({partition, region}, ms));
+    const auto age_ms = lag_ms({partition, region}, ms);
+    is_partial = is_partial || !age_ms;
+    longest_ms = std::max(longest_ms, age_ms.value_or(0));
     if (!ms || !port_.leads_surely(partition)) continue;
     Shipments::add(partitions, partition);
     until_ms = std::min(until_ms, *ms);
@@ -115,7 +120,7 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   Bytes& message = shipped_[region];
   message.clear();
   counted_[region].unacknowledged_ms = longest_ms;
-  encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms}, message);
+  encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms, is_partial}, message);
   if (longest_ms >= kLimitedLagMs) lagging_.insert(region);
 }
 
@@ -131,24 +136,34 @@ void Streams::on(const Shipped& m) {
   const uint64_t now_ms = port_.agreed_time_ms(now_);
   // An older program reports only a time, which it has determined up to one sweep earlier.
   const uint64_t since_ms = now_ms - std::min<uint64_t>(now_ms, m.until_ms + kSweepEvery.as_millis());
-  reported_lags_[from_] = {m.lag_ms == Shipped::kUnknownLag ? since_ms : m.lag_ms, now_.monotonic};
+  ReportedLag& report = reported_lags_[from_];
+  if (m.is_partial && report.ms >= std::max(m.lag_ms, kLimitedLagMs)) return;
+  report = {m.lag_ms == Shipped::kUnknownLag ? since_ms : m.lag_ms, now_.monotonic};
 }
 
-// A report grows older while the next report waits behind a large frame, or while its whole region is silent.
-// The report of a node that has failed earlier does not count, because other nodes have taken over.
-uint64_t Streams::behind_ms(RegionId region) const {
-  Instant last_heard{INT64_MIN / 2};
-  bool is_any_up = false;
+// The report of a failed node stops counting once other nodes of its region have had time to take over.
+void Streams::forget_replaced_senders() {
+  std::map<RegionId, Instant> last_heard;
   for (const auto& [node, report] : reported_lags_) {
-    if (port_.region_of(node) != region) continue;
-    last_heard = std::max(last_heard, report.heard);
-    is_any_up = is_any_up || port_.up(node);
+    Instant& last = last_heard.try_emplace(port_.region_of(node), report.heard).first->second;
+    last = std::max(last, report.heard);
   }
+  std::erase_if(reported_lags_, [&](const auto& one) {
+    return !port_.up(one.first) &&
+           last_heard.at(port_.region_of(one.first)) - one.second.heard > kSweepEvery * 2;
+  });
+}
+
+// A report grows older while the next report is overdue, or while its whole region is silent.
+uint64_t Streams::behind_ms(RegionId region) const {
+  const bool is_any_up = std::ranges::any_of(reported_lags_, [&](const auto& one) {
+    return port_.region_of(one.first) == region && port_.up(one.first);
+  });
   uint64_t longest_ms = 0;
   for (const auto& [node, report] : reported_lags_) {
     if (port_.region_of(node) != region) continue;
-    if (!port_.up(node) && (is_any_up || last_heard - report.heard > kPatience)) continue;
-    const bool is_overdue = !is_any_up || port_.delay(node) >= kSweepEvery;
+    const bool was_due = report.ms >= kLimitedLagMs && now_.monotonic - report.heard > kSweepEvery;
+    const bool is_overdue = !is_any_up || (port_.up(node) && (was_due || port_.delay(node) >= kSweepEvery));
     const auto age_ms =
         static_cast<uint64_t>(std::max<int64_t>(0, (now_.monotonic - report.heard).as_millis()));
     longest_ms = std::max(longest_ms, report.ms + (is_overdue ? age_ms : 0));
@@ -197,6 +212,14 @@ Streams::Lag Streams::lag(RegionId region) const {
   }
   if (lag.dots == 0) lag.unacknowledged_ms = 0;
   return lag;
+}
+
+bool Streams::are_all_open() const {
+  const auto is_open = [this](const auto& stream) {
+    return stream.second.open && port_.coordinates(stream.first.first);
+  };
+  return static_cast<size_t>(std::ranges::count_if(sending_, is_open)) ==
+         port_.coordinated().size() * (port_.regions().size() - 1);
 }
 
 Streams::Alone Streams::alone() const {

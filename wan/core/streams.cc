@@ -320,6 +320,8 @@ void Streams::sweep() {
   next_sweep_ = now_.monotonic + kSweepEvery;
   drop_gone();
   choose_beat();
+  repeat_doubtful_measurements();
+  forget_replaced_senders();
   tell_of_silent_regions();
   prepare_shipped();
   for (const Key& key : std::exchange(restless_, {})) wake(key, open_sending(key.first, key.second));

@@ -93,6 +93,8 @@ class Streams final : private MessageHandler {
   void skip_beat(Now now);
   // Sends the parcels and receipts that the events since the last call have made due.
   void flush(Now now);
+  // Returns how late this node's event loop has recently been.
+  uint32_t stall_ms(Instant now) const { return static_cast<uint32_t>(stall_ms_.max(now)); }
   Instant next_deadline() const {
     Instant next = idle() ? next_sweep_ : next_tick_;
     if (next_session_marks_ < sessions_until_) next = std::min(next, next_session_marks_);
@@ -130,6 +132,8 @@ class Streams final : private MessageHandler {
     std::optional<crdt::Hlc> oldest;  // when the oldest of these updates was logged
   };
   Alone alone() const;
+  // Returns whether every other region has told each coordinator of this node what it has.
+  bool are_all_open() const;
 
   // Returns whether received updates of a region that has left the cluster still wait to be applied here.
   bool holds_departed(PartitionId partition) const;
@@ -268,6 +272,7 @@ class Streams final : private MessageHandler {
   using SharedBatches = std::map<std::pair<PartitionId, uint64_t>, SharedBatch>;
   Instant next_beat() const;
   void choose_beat();
+  void repeat_doubtful_measurements();
   uint64_t count_own_bytes(PartitionId partition);
   bool may_send(PartitionId partition, const Sending& sending) const;
   void pump(PartitionId partition, Sending& sending);
@@ -296,7 +301,8 @@ class Streams final : private MessageHandler {
     Instant heard;
   };
   std::optional<uint64_t> shipped_until_ms(PartitionId partition, RegionId region) const;
-  uint64_t lag_ms(const Key& key, std::optional<uint64_t> until_ms) const;
+  void forget_replaced_senders();
+  std::optional<uint64_t> lag_ms(const Key& key, std::optional<uint64_t> until_ms) const;
   uint64_t behind_ms(RegionId region) const;
   Limit limit_of(RegionId region) const;
   void prepare_shipped();

@@ -47,6 +47,7 @@ struct Work {
     uint64_t uncommitted = 0;         // uncommitted updates, except those that an anti-entropy sync brought
     size_t arriving_bytes = 0;        // other regions' updates that are not yet committed here (arrivals.h)
     size_t stuck_arriving_bytes = 0;  // the same for partitions whose commits are overdue
+    uint32_t stall_ms = 0;            // The event loop has recently been this late.
     size_t behind_bytes = 0;          // requests that wait for other regions
     size_t blocked_bytes = 0;         // requests that wait behind other requests for their key
     size_t open_draft_bytes = 0;      // requests whose writes are buffered in uncommitted transactions
