@@ -113,7 +113,9 @@ struct ChunkAck {
   uint64_t stream = 0, round = 0;
   uint64_t received = 0, grant = 0;  // The sender may send `grant` bytes beyond the offset `received`.
   bool has_gap = false;              // A part has begun beyond `received`.
-  void fields(auto& io) { io(stream, round, received, grant, has_gap); }
+  uint32_t arrived_ms = 0;  // when the last of those bytes has arrived, by the receiver's monotonic clock
+  uint32_t stall_ms = 0;    // The receiver's event loop has recently been this late.
+  void fields(auto& io) { io(stream, round, received, grant, has_gap, arrived_ms, stall_ms); }
 };
 // Asks a replica of the same region whether it has fetched the partition from other regions (rule 95).
 struct AskFetch {

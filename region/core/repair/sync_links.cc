@@ -116,9 +116,11 @@ void ChunkSender::advance(Link& link, const ChunkAck& ack) {
   link.acked = ack.received;
   link.sent = std::max(link.sent, link.acked);
   link.grant = ack.grant;
+  const Duration stalls = Duration::millis(int64_t{ack.stall_ms} + work_.load.stall_ms);
   for (; !link.flights.empty() && link.flights.front().end <= link.acked; link.flights.pop_front())
     if (const Flight& flight = link.flights.front(); flight.end == link.acked && ack.round == link.round)
-      link.window.note(now, node_.agreed_time_ms(), {flight.sent, now - flight.sent, flight.in_flight});
+      link.window.note(now, node_.agreed_time_ms(),
+                       {flight.sent, now - flight.sent, flight.in_flight, ack.arrived_ms, stalls});
   for (; !link.chunks.empty() && link.chunks.front().end <= link.acked; link.chunks.pop_front())
     bytes_ -= link.chunks.front().bytes.size();
 }
@@ -212,8 +214,9 @@ void ChunkReceiver::acknowledge(NodeNumber from, const Link& link, bool has_gap)
   uint64_t senders = 1;
   for (const auto& [other, unused] : links_) senders += other != from && is_busy(other) ? 1 : 0;
   const uint64_t share = node_.clears.sync_grant_bytes / senders;
-  work_.out.send(from, ChunkAck{link.stream, link.round, link.received,
-                                share - std::min(share, link.waiting_bytes), has_gap});
+  work_.out.send(from,
+                 ChunkAck{link.stream, link.round, link.received, share - std::min(share, link.waiting_bytes),
+                          has_gap, storage::LinkWindow::reading_ms(link.progressed), work_.load.stall_ms});
 }
 
 void ChunkReceiver::tick() {
