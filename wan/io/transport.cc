@@ -34,7 +34,7 @@ constexpr int kReceivedFramesMax = 32;  // per connection, in ZeroMQ's queue
 constexpr size_t kReceiveBytesMax = 4 << 20;
 constexpr int kCloseLingerMs = 200;  // for sending the last frames at shutdown
 // Limits connecting plus handshake. It exceeds ZeroMQ's own timeouts together, to catch unreported failures.
-constexpr Duration kTry = Duration::seconds(6);
+constexpr Duration kTry = Duration::seconds(6), kTryOnceKnown = Duration::millis(500);
 // Bounds the pause between attempts. Each costs three sockets, so large clusters use a higher maximum.
 constexpr Duration kPause = Duration::millis(50), kPauseMax = Duration::seconds(1);
 constexpr int64_t kTriesPerSecond = 50;
@@ -453,6 +453,10 @@ void ZmqTransport::note_source(Instant now, Peer& peer, int fd) {
   for (auto& [number, other] : peers_)
     if (other.inbound_fd == fd) other.inbound_fd = -1;
   peer.inbound_fd = fd;
+  if (peer.up) return;
+  // The peer knows this node now. An attempt that it has refused earlier would hang until its timeout.
+  peer.due = std::min(peer.due, now + kTryOnceKnown);
+  next_try_ = std::min(next_try_, peer.due);
 }
 
 // ZeroMQ shows only whole frames, so the kernel is asked whether part of one has arrived lately.
