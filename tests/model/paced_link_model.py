@@ -50,7 +50,8 @@ def check_numbers(parcels: Tuple[Parcel, ...], mutation: str) -> None:
         if mutation != "version vectors are never sent":
             yield "Ack", s._replace(released=s.released | s.committed)
 
-    Graph(Numbers(), moves).require_progress(lambda s: len(s.released) == len(parcels), ("relay", "commit", "receipt", "Ack"))
+    Graph(Numbers(), moves).require_progress(lambda s: len(s.released) == len(parcels),
+                                             ("relay", "commit", "receipt", "Ack"))
 
 
 class Link(NamedTuple):
@@ -81,7 +82,8 @@ def check_window(blocked: str, mutation: str) -> None:
         rest = s.wire.lstrip("-")
         if rest:
             lost, parcel = len(s.wire) - len(rest), rest[0].strip("?")
-            yield "deliver", s._replace(wire=rest[1:], passed=s.passed + lost + len(parcel), inbox=s.inbox + parcel, owes_receipt=True)
+            yield "deliver", s._replace(wire=rest[1:], passed=s.passed + lost + len(parcel), inbox=s.inbox + parcel,
+                                        owes_receipt=True)
             yield "lose parcel", s._replace(wire="-" * (lost + len(parcel)) + rest[1:])
         if s.inbox:
             at = len(s.inbox) - 1 if mutation == "the newest parcel is admitted first" else 0
@@ -103,12 +105,14 @@ def check_window(blocked: str, mutation: str) -> None:
             yield "grant", s._replace(receipt=(s.passed, WINDOW - len(s.inbox)), owes_receipt=False)
 
     graph = Graph(Link(), moves)
-    graph.require_progress(lambda s: s.inbox.startswith("b"), ("send", "probe", "deliver", "admit", "park", "read", "grant"))
+    graph.require_progress(lambda s: s.inbox.startswith("b"),
+                           ("send", "probe", "deliver", "admit", "park", "read", "grant"))
     # Without losses, no endless run may admit updates while the oldest parcel of partition b stays in the inbox.
     for edges in graph.edges + graph.sources:
         edges[:] = [(name, other) for name, other in edges if not name.startswith(("lose", "admit b first"))]
     for loop in graph.components(set(range(len(graph.states)))):
-        require(not any(name.startswith("admit") and to in loop for at in loop for name, to in graph.edges[at]), "a partition starves")
+        require(not any(name.startswith("admit") and to in loop for at in loop for name, to in graph.edges[at]),
+                "a partition starves")
 
 
 def check(scenario: str, mutation: str) -> None:

@@ -3,14 +3,17 @@
 
 #include <utility>
 
+#include "crdt/base/canary.h"
 #include "wan/core/streams.h"
 
 namespace atolldb::wan {
 
-void Streams::send_unpaced(PartitionId partition, Sending& sending) {
+// Returns false, and sends nothing, if all nodes read parcels.
+bool Streams::try_send_unpaced(PartitionId partition, Sending& sending) {
+  if (port_.paces_links() && !canary("partitions_have_own_windows")) return false;
   for (;;) {
     take_updates(partition, sending, kBatchBytes, std::nullopt);
-    if (sequences_.empty()) return;
+    if (sequences_.empty()) return true;
     Bytes batch;
     append_batch(partition, sequences_, false, batch);
     if (!batch.empty()) send_large(sending.target, std::move(batch));

@@ -91,8 +91,7 @@ bool Streams::may_send(PartitionId partition, const Sending& sending) const {
 
 // Gives the partition a turn on the link to its target. The updates stay in the log until that turn comes.
 void Streams::pump(PartitionId partition, Sending& sending) {
-  if (!may_send(partition, sending)) return;
-  if (!port_.paces_links()) return send_unpaced(partition, sending);
+  if (!may_send(partition, sending) || try_send_unpaced(partition, sending)) return;
   if (std::exchange(sending.queued_for, sending.target) == sending.target) return;
   OutboundLink& link = outbound_[sending.target];
   if (!link.has_turns()) busy_links_.insert(sending.target);

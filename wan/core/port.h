@@ -76,8 +76,8 @@ class Port {
                                               const storage::Outbox::Entry& entry) const = 0;
   // Returns the position of an update that must not be sent yet, because the node is still copying it.
   virtual std::optional<storage::LogPosition> withheld() const { return std::nullopt; }
-  // Returns the delta of a huge entry if the node has it in memory anyway, and otherwise no bytes. The view
-  // is valid until the partition changes.
+  // Returns the delta of a recent or huge entry if the node has it in memory, and otherwise no bytes. The
+  // view is valid until the node logs its next update.
   virtual BytesView borrow(PartitionId /*partition*/, const storage::Outbox::Entry& /*entry*/) { return {}; }
   // Reads the delta of an entry. If its log segment is gone, marks the entry as lost and returns false.
   virtual bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry,

@@ -109,7 +109,7 @@ void Streams::on(const Ack& m) {
   }
   // A new coordinator may acknowledge less than before, because its region has lost its disks, or because it
   // has just begun and lacks the latest updates. The earlier acknowledgements are then forgotten.
-  if ((another || opened) && !m.committed.covers(sending.stream.acked()) && !canary("outbox_dropped")) {
+  if ((another || opened) && !m.committed.covers(sending.stream.acked())) {
     sending.stream.forget();
     sending.generation = ++generations_;
     sending.complete = false;

@@ -292,7 +292,7 @@ class Streams final : private MessageHandler {
   void send_receipts(bool only_urgent);
 
   // -- Receivers before format 16 (older_peers.cc)
-  void send_unpaced(PartitionId partition, Sending& sending);
+  bool try_send_unpaced(PartitionId partition, Sending& sending);
   bool mark(PartitionId partition);
 
   // -- Reports on lag (stream_lag.cc)

@@ -13,6 +13,8 @@ constexpr int64_t kSyncShareDivisor = 6;
 // The writes of clients wait behind all unsynced chunks.
 constexpr uint64_t kUnsyncedChunkBytesMax = 1U << 20;
 
+bool ignores_share() { return canary("stream_has_no_share"); }
+
 // Returns the bytes that the node has logged, plus about one portion for each second.
 int64_t earnings_of(const NodeState& node, int64_t portion) {
   return static_cast<int64_t>(node.store.log_end().value) +
@@ -40,12 +42,12 @@ bool DiskShares::has_credit(const NodeState& node, Use use) const {
 }
 
 bool DiskShares::own_disk_allows_stream(const NodeState& node) const {
-  if (canary("stream_has_no_share")) return !node.store.throttles();
+  if (ignores_share()) return !node.store.throttles();
   return !node.store.pressure().is_behind || canary("stream_fills_disk") || has_credit(node, Use::stream);
 }
 
 bool DiskShares::allows_stream(const NodeState& node, const Members& members) const {
-  if (canary("stream_has_no_share")) return own_disk_allows_stream(node);
+  if (ignores_share()) return own_disk_allows_stream(node);
   const auto is_behind = [](const Peer& peer) {
     return peer.disk_is_behind && !canary("stream_fills_follower");
   };
