@@ -4,6 +4,7 @@
 #include <map>
 
 #include "region/core/cluster/link_lanes.h"
+#include "tests/region/frames.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {
@@ -195,6 +196,11 @@ void acknowledgements_pass_other_stream(uint64_t seed) {
   const Bytes large(200'000, 'l'), value(10'000, 'v');
   s.world.slow_down(1, 0, large.size() / 20);
   s.set(1, "large", large);
+  // The first copies are lost while the second connection opens.
+  const Instant opened = s.world.now() + Duration::millis(500);
+  s.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
+    return from == 1 && s.world.now() < opened && testing::has(frame, wan::MessageType::receipt);
+  };
   for (int i = 0; i < 20; ++i) s.set(0, std::to_string(i), value);
   s.set(0, "last", "small");
   s.world.run_for(Duration::seconds(4));

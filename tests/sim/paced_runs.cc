@@ -219,7 +219,7 @@ void lost_receipt_is_asked_for(uint64_t seed) {
   s.world.network().loses = [](uint32_t, uint32_t, BytesView frame) {
     return testing::has(frame, wan::MessageType::receipt);
   };
-  s.write(0, s.key_in(0), 100'000);
+  for (uint32_t partition = 0; partition < 2; ++partition) s.write(0, s.key_in(partition), 60'000);
   s.world.run_for(Duration::millis(500));
   s.world.network().loses = {};
   s.expect_no_starving(0, Duration::seconds(3), Duration::seconds(2));

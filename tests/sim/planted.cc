@@ -188,8 +188,8 @@ void lag_and_cut_link(uint64_t seed) {
   expect(at.holders("k0", kRight) == 1 && at.holders("k2", kRight) == 2, "no lag was planted");
 }
 
-// Region 1 returns with an empty disk, and hears which of its own updates it has lost while it is too busy
-// with those of region 0 to pull them.
+// Region 1 returns with an empty disk, and hears which of its own updates it has lost while those of region 0
+// have filled its disk, so that it cannot pull them.
 void busy_after_restore(uint64_t seed) {
   Stage at(seed, 2, 1);
   for (int i = 0; i < 8; ++i) at.set(1, "own " + std::to_string(i), kRight);
@@ -204,17 +204,16 @@ void busy_after_restore(uint64_t seed) {
     at.world.start(1);
     expect(at.wait([&] { return at.world.serving(); }), "the emptied region does not serve");
   }
-  at.world.set_sync_time(1, Duration::millis(1800));
-  bool is_busy = false;
-  at.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
-    const FrameContents contents(frame);
-    is_busy = is_busy || !contents.far_acks.empty();
-    return from == 1 && contents.opens_stream && !is_busy;
+  at.world.disk(1).capacity_bytes = 0;
+  at.world.network().loses = [](uint32_t from, uint32_t, BytesView frame) {
+    return from == 1 && FrameContents(frame).opens_stream;
   };
   at.world.join(0, 1);
+  expect(at.wait([&] { return at.status(1)["has_room"] == false; }), "the disk does not fill up");
+  at.world.network().loses = {};
   at.world.run_for(Duration::seconds(10));
   at.world.network().loses = {};
-  at.world.set_sync_time(1, Duration::millis(1));
+  at.world.disk(1).capacity_bytes = UINT64_MAX;
   expect(at.wait([&] { return at.world.converged() && at.holders("own 0", kRight) == 2; },
                  Duration::seconds(20)),
          "the emptied region does not fetch its own updates");

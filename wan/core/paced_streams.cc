@@ -107,7 +107,11 @@ void Streams::take_updates(PartitionId partition, Sending& sending, size_t bytes
     return committed.contains(entry.dot) && entry.at != withheld;
   };
   sequences_.clear();
-  sending.stream.use_window(canary("blocked_partition_keeps_sending") ? UINT64_MAX : window);
+  if (canary("blocked_partition_keeps_sending")) {
+    window = UINT64_MAX;
+    sending.stream.open_window();
+  }
+  sending.stream.use_window(window);
   sending.stream.take(now_.monotonic, port_.outbox(partition), bytes_max, may_leave, sequences_);
 }
 
