@@ -30,6 +30,14 @@ TEST_CASE("links: one direction is slow, the sender with the oldest update names
   CHECK_THAT(find_lagging(nodes).at(0), Catch::EndsWith("the nodes of us apply the writes too slowly"));
 }
 
+TEST_CASE("links: the receiver has a full disk, the disk is named as the cause", "[diagnosis]") {
+  Reports nodes{report_of_eu(R"({"unacknowledged_ms":29000,"limit":"receiver"})"), report_of_us("{}")};
+  nodes[0].update({{"node", "eu-1"}, {"disk_full", true}});
+  CHECK_THAT(find_lagging(nodes).at(0), Catch::EndsWith("too slowly"));
+  nodes[1].update({{"node", "us-1"}, {"disk_full", true}});
+  CHECK_THAT(find_lagging(nodes).at(0), Catch::EndsWith("older data: these nodes have full disks: us-1"));
+}
+
 TEST_CASE("links: nodes are older or do not answer, their figures are unknown", "[diagnosis]") {
   const auto links = survey_links({report_of_eu(R"({"lag_entries":5,"behind_ms":700})"),
                                    Json{{"region", "us"}, {"unreachable", "down"}}});

@@ -4,6 +4,8 @@
 #include <map>
 #include <utility>
 
+#include "topology/wording.h"
+
 namespace atolldb::diagnosis {
 namespace {
 
@@ -49,8 +51,13 @@ void add_receivers(const LinkViews& receivers, RegionLink& link) {
       link.lag_ms = std::max(link.lag_ms, view->value("behind_ms", uint64_t{0}));
 }
 
-std::string cause_of_lag(const RegionLink& link) {
+std::string cause_of_lag(const RegionLink& link, const Reports& nodes) {
   if (link.limit == "link") return ": the link is too slow for the writes of " + link.from;
+  Lines full;
+  for (const Json& node : nodes)
+    if (node.value("disk_full", false) && node.value("region", "") == link.to)
+      full.push_back(node.value("node", ""));
+  if (!full.empty()) return ": these nodes have full disks: " + joined(full);
   if (link.limit == "receiver") return ": the nodes of " + link.to + " apply the writes too slowly";
   return {};
 }
@@ -114,7 +121,7 @@ Lines find_lagging(const Reports& nodes) {
   for (const RegionLink& link : survey_links(nodes))
     if (link.is_connected && link.lag_ms >= kLaggingFromMs)
       lines.push_back(link.to + " is " + std::to_string(link.lag_ms / 1000) + " s behind " + link.from +
-                      ", so its reads return older data" + cause_of_lag(link));
+                      ", so its reads return older data" + cause_of_lag(link, nodes));
   return lines;
 }
 
