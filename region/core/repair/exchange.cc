@@ -318,9 +318,9 @@ Entry Exchanges::as_possible_outcome(Entry entry) const {
   return entry;
 }
 
-// Returns whether the pull fetches only differences from another region, and has brought at most one chunk.
-// Such a sync is usually small, and spends most of its time waiting for the network. An empty replica
-// judges by the previous partition.
+// Returns whether a pull from another region is probably small, and so mostly waits for the network. A small
+// pull has brought at most one chunk, and either fetches only differences or has all its rows already. Before
+// the first chunk, an empty replica judges by the size of the previous partition.
 bool Exchanges::expects_little(PartitionId id) const {
   const auto at = pulls_.find(id);
   const StagedChunks& staging = wake_(id)->staging;
