@@ -114,6 +114,7 @@ sim_lib = static_library('sim',
   'site_load.cc',
   'site_runs.cc',
   'count_runs.cc',
+  'checkers/starvation.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [pch['core'], services_dep, node_dep, node_config_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep, zmq_dep])
@@ -136,10 +137,10 @@ atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
 sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'extents_test.cc', 'facts_test.cc', 'failovers_test.cc', 'folding_test.cc', 'groups_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'replicas_test.cc', 'scenario_test.cc',
-  'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [pch['core'], scale_dep, catch_optimized_dep], override_options: batch_options,
+  'scripts_test.cc', 'seeds_test.cc', 'starvation_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [pch['core'], scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
-  args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['check', 'fast', 'sim'],
+  args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#starvation_test],[#transactions_test],[#turns_test]', suite: ['check', 'fast', 'sim'],
   timeout: 120)
 test('simulator: backlogs', sim_test, args: only_file + '[#backlogs_test]~[backlog-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: backlogs, more seeds', sim_test, args: '[backlog-seeds]', suite: ['long'], timeout: 900)

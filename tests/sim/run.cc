@@ -8,6 +8,7 @@
 
 #include "tests/sim/backup_story.h"
 #include "tests/sim/cache_story.h"
+#include "tests/sim/checkers/starvation.h"
 #include "tests/sim/clock_jumps.h"
 #include "tests/sim/clock_operator.h"
 #include "tests/sim/driver.h"
@@ -439,6 +440,7 @@ class Runner {
     if (plan_.clock_jumps) add_verdict(clock_jumps_.judge(evidence));
     result_.clock_jumps = clock_jumps_.jumps();
     for (const Check check : all_checks()) add_verdict(check(evidence));
+    add_verdict(check_starvation(evidence, plan_, time_on_slow_links(plan_)));
     for (uint32_t i = 0; i < world_.machines(); ++i)
       if (!result_.violation && world_.fatal(i) && world_.belongs(i) && !faults_.lost(world_.region_of(i)))
         result_.violation =
