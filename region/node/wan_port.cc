@@ -44,9 +44,19 @@ std::vector<PartitionId> WanPort::coordinated() const {
   return out;
 }
 
+// Each batch asks for this set. Listing the pending writes would take them out of the PendingQueue, and so
+// off the fast path of commits. The queue's writes have consecutive dots of one actor.
 crdt::DotSet WanPort::entered(PartitionId id) const {
   crdt::DotSet out = clock(id);
-  for (const auto& [dot, pending] : node_.peek(id)->conditional.pending()) out.insert(dot);
+  const region::ConditionalWrites& writes = node_.peek(id)->conditional;
+  const Actor own = node_.state().actor();
+  if (const uint64_t last = writes.has_indexed() ? 0 : writes.last_of(own); last > 0) {
+    uint64_t first = last;
+    while (writes.waits({own, first - 1})) --first;
+    out.insert(own, first, last);
+    return out;
+  }
+  for (const auto& [dot, pending] : writes.pending()) out.insert(dot);
   return out;
 }
 
