@@ -48,7 +48,7 @@ groups:
       action: 'Enlarge the disk or add a node before the node rejects writes. See docs/operations/alerts.md#atolldiskfillsup.'
 
   - alert: AtollClockOff
-    expr: abs(atoll_clock_ahead_seconds) > 10
+    expr: abs(atoll_clock_ahead_seconds) > 0.75
     for: 1m
     labels: {severity: warning}
     annotations:

@@ -11,7 +11,7 @@ bool ReadTime::keeps_expired() const {
 
 void ReadTime::lay_over(const ReadTime& base) {
   dated_ = base.dated_;
-  lead_ms_ = base.lead_ms_;
+  lead_ = base.lead_;
   keeps_expired_ = base.keeps_expired_;
   set(base.now_ms_);
 }

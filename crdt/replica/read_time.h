@@ -11,24 +11,12 @@
 #include <utility>
 
 #include "crdt/base/fast_path_backoff.h"
+#include "crdt/causality/lead.h"
 #include "crdt/rows/lifetimes.h"
 
 namespace atolldb::crdt {
 
 class Replica;
-
-// How far a cluster's timestamps and stored expiry times are ahead of the real time (rule 67 of
-// docs/internals/replication.md). The values 0 and kNever mean "no time" on both scales.
-struct Lead {
-  uint64_t ms = 0;
-
-  uint64_t to_data(uint64_t real_ms) const {
-    return real_ms == 0 || real_ms > kDeadlineMax ? real_ms : std::min(real_ms + ms, kDeadlineMax);
-  }
-  uint64_t to_real(uint64_t data_ms) const {
-    return data_ms == 0 || data_ms == kNever ? data_ms : std::max(data_ms, ms + 1) - ms;
-  }
-};
 
 class ReadTime {
  public:
@@ -64,9 +52,9 @@ class ReadTime {
   // While `allowed` returns false, writes use the format of version 0.4, and remove expired values.
   void keep_expired_if(std::function<bool()> allowed) { keeps_expired_ = std::move(allowed); }
   bool keeps_expired() const;
-  // `lead_ms` must outlive this object.
-  void follow_lead(const uint64_t& lead_ms) { lead_ms_ = &lead_ms; }
-  Lead lead() const { return {lead_ms_ != nullptr ? *lead_ms_ : 0}; }
+  // `lead` must outlive this object.
+  void follow_lead(const Lead& lead) { lead_ = &lead; }
+  const Lead& lead() const { return *lead_; }
   // Copies the time and settings of `base`, for a draft or snapshot of one key.
   void lay_over(const ReadTime& base);
 
@@ -87,8 +75,10 @@ class ReadTime {
   bool has_checked_anchor = false;
 
  private:
+  static constexpr Lead kNoLead{};
+
   uint64_t now_ms_ = 0, passed_ = 0;
-  const uint64_t* lead_ms_ = nullptr;
+  const Lead* lead_ = &kNoLead;
   bool dated_ = false;
   std::function<bool()> keeps_expired_;  // If this is empty, writes always keep expired values.
   Bytes prefix_;                         // the prefix of the key whose timers are cached, or empty

@@ -138,7 +138,8 @@ class Replica {
   // -- Shortcuts for the members of read_time() that every request uses
   void set_time(uint64_t now_ms) { time_.set(now_ms); }
   uint64_t time() const { return time_.now_ms(); }
-  Lead lead() const { return time_.lead(); }
+  const Lead& lead() const { return time_.lead(); }
+  int64_t ttl_ms(uint64_t until_ms) const { return static_cast<int64_t>(lead().between(time(), until_ms)); }
   uint64_t real_time() const { return lead().to_real(time()); }
   uint64_t passed() const { return time_.passed(); }
   void note_passed(uint64_t until_ms) { time_.note_passed(until_ms); }

@@ -4,6 +4,7 @@
 #include <span>
 
 #include "crdt/base/canary.h"
+#include "region/core/clocks/clock_probes.h"
 #include "region/core/replica/predecessors.h"
 
 namespace atolldb::region {
@@ -348,6 +349,8 @@ void Inbox::on(const AskHotKeys& m) { parts_.hot.on_asked(from_, m); }
 void Inbox::on(const HotAnswer& m) { parts_.hot.on_answer(from_, m); }
 void Inbox::on(const ItemWait& m) { parts_.waiters.on(from_, m); }
 void Inbox::on(const Leads& m) { parts_.slots.on(from_, process_, m); }
+void Inbox::on(const AskClock& m) { parts_.clocks.on_asked(from_, m); }
+void Inbox::on(const ClockAnswer& m) { parts_.clocks.on_answer(from_, m); }
 void Inbox::on(const AskScripts& m) { parts_.lookups.on_asked(from_, m); }
 void Inbox::on(const Scripts& m) { parts_.lookups.on_answer(from_, m); }
 

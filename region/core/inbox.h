@@ -28,6 +28,8 @@
 
 namespace atolldb::region {
 
+class ClockProbes;
+
 class Inbox final : private MessageHandler {
  public:
   // A message of wan/core, which another region has sent.
@@ -56,6 +58,7 @@ class Inbox final : private MessageHandler {
     SlotOwners& slots;
     HotSurvey& hot;
     Steward& steward;
+    ClockProbes& clocks;
     std::function<void()> hurry;  // Asks the node to run its next tick soon.
   };
 

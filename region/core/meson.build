@@ -10,7 +10,10 @@ region_forms_dep = declare_dependency(link_with: region_forms_lib, include_direc
 
 # The files that hold canaries, apart: tests/canaries compiles all of these once more, and takes none from here.
 region_core_with_canaries = files(
-  'cluster/agreed_time.cc',
+  'clocks/clock_probes.cc',
+  'clocks/clock_survey.cc',
+  'clocks/first_time.cc',
+  'clocks/time_keeper.cc',
   'cluster/link_lanes.cc',
   'cluster/peers.cc',
   'cluster/rings.cc',

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "region/core/clocks/clock_probes.h"
 #include "region/core/replica/request_ids.h"
 #include "region/request/arguments.h"
 #include "region/request/dispatch.h"
@@ -70,11 +71,24 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       hot_(state_, state_.work, partitions_, seed),
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
-      inbox_(
-          state_, state_.work,
-          {reports_, partitions_, coordinators_, moves_, exchanges_, hints_, folding_, memory_, router_,
-           versions_, fitness_, upkeep_, lookups_, waiters_, slots_, hot_, steward_, [this] { hurry(); }}) {
+      clocks_(std::make_unique<ClockProbes>(state_, state_.work, state_.peers.time())),
+      inbox_(state_, state_.work,
+             {reports_, partitions_, coordinators_, moves_, exchanges_, hints_, folding_, memory_, router_,
+              versions_, fitness_, upkeep_, lookups_, waiters_, slots_, hot_, steward_, *clocks_,
+              [this] { hurry(); }}) {
   partitions_.hold_own();
+}
+
+Node::~Node() = default;
+
+Status Node::recover(Now now) {
+  state_.now = now;
+  Status recovered = disk_.recover();
+  if (!recovered) return recovered;
+  clocks_->keeper().restore(state_.host.boot_id, disk_.logged_time());
+  clocks_->refresh(!memory_.joined());
+  hints_.load();
+  return recovered;
 }
 
 void Node::hurry() { next_tick_ = std::min(next_tick_, state_.now.monotonic + kTickEvery); }
@@ -352,18 +366,17 @@ void Node::handle_tick(Now now) {
 }
 
 void Node::refresh_time() {
-  state_.peers.refresh_time(state_.now,
-                            {.stamp_ms = state_.work.hlc.highest().wall_ms(),
-                             .is_joining = !memory_.joined(),
-                             .may_lead = state_.compatibility.has_agreed_on(Feature::agreed_time)},
-                            state_.host.suspended_time());
-  disk_.log_time();
+  clocks_->refresh(!memory_.joined());
+  if (const auto record = clocks_->keeper().next_record(state_.now, state_.host.boot_id, disk_.logged_time()))
+    disk_.log_time(*record);
 }
 
 uint64_t Node::expiry_stalled_ms() const {
+  if (state_.own.joining) return 0;
   crdt::Hlc highest = state_.work.hlc.highest();
   for (const auto& [id, partition] : partitions_.all()) highest = std::max(highest, partition->stamp());
-  return state_.own.joining ? 0 : state_.peers.time().stall_ms(state_.now, highest.wall_ms());
+  const uint64_t ahead_ms = highest.wall_ms() - std::min(highest.wall_ms(), state_.data_time_ms());
+  return state_.peers.time().apart_ms + (ahead_ms > kRoughlyAgreeMs ? ahead_ms : 0);
 }
 
 Result<uint64_t> Node::repair_time() {
@@ -372,11 +385,10 @@ Result<uint64_t> Node::repair_time() {
   if (!state_.own.joining && !state_.compatibility.has_agreed_on(Feature::agreed_time))
     return {Errc::refused, state_.why_not_agreed("the time can be repaired")};
   refresh_time();
-  if (!state_.peers.time().is_repairable())
+  const uint64_t before_ms = state_.data_time_ms() - state_.peers.time().apart_ms;
+  if (!clocks_->keeper().repair(state_.now, clocks_->survey(), before_ms + expiry_stalled_ms()))
     return {Errc::refused, "the clocks of the running nodes disagree; correct the clocks, and try again"};
-  const uint64_t before_ms = state_.data_time_ms();
-  state_.peers.time().repair(state_.now, state_.own.joining ? 0 : before_ms + expiry_stalled_ms());
-  disk_.log_time();
+  refresh_time();
   return state_.own.joining ? 0 : std::max(before_ms, state_.data_time_ms()) - before_ms;
 }
 

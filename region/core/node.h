@@ -47,14 +47,10 @@ class Node {
 
   Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, storage::Store& store,
        EventLog& log, const ClearSteps& clears = {}, Bytes version = {});
+  ~Node();
 
   // Reads back what the disk knows. The store's recovery runs in here.
-  Status recover(Now now) {
-    state_.now = now;
-    Status recovered = disk_.recover();
-    if (recovered) hints_.load();
-    return recovered;
-  }
+  Status recover(Now now);
 
   using WanMessage = Inbox::WanMessage;
   // Returns the messages for the streams between regions, as views of the frame.
@@ -182,6 +178,7 @@ class Node {
   SlotOwners slots_{state_, state_.work, state_.peers, coordinators_};
   HotSurvey hot_;
   Steward steward_;
+  const std::unique_ptr<ClockProbes> clocks_;
   Inbox inbox_;
   Instant next_tick_, next_second_, next_merge_;
   size_t merged_in_checkpoint_ = 0;  // Large updates have merged so many rows during the running checkpoint.

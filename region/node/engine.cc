@@ -256,7 +256,8 @@ class Engine::Impl {
   void answer_ping(const region::Request& /*request*/, region::Response& response) {
     const region::NodeState& state = node.state();
     response.stamp_ms = state.data_time_ms();
-    if (state.peers.time().lead_ms() > 0) response.value = std::to_string(state.peers.time().lead_ms());
+    if (const uint64_t ms = state.peers.time().lead_ms(state.now); ms > 0)
+      response.value = std::to_string(ms);
     if (state.revision.has_left(state.self) || region::has_loose_quorums(state.home())) return;
     response.number = static_cast<int64_t>(region::guarding_of(state));
   }

@@ -23,7 +23,7 @@ int disk_shortage(const DiskSpace& disk) {
   return halvings;
 }
 
-int64_t Health::clock_ahead_ms() const { return state_.peers.time().clock_ahead_ms(state_.now); }
+int64_t Health::clock_ahead_ms() const { return state_.peers.time().clock_ahead_ms; }
 
 Health::Lasting::News Health::Lasting::look(bool is_so, Instant now) {
   if (!is_so) {
@@ -63,10 +63,9 @@ void Health::look_at_clock() {
   const int64_t ahead = clock_ahead_ms();
   const auto news = clock_.look(std::abs(ahead) >= kClockOffMs, state_.now.monotonic);
   if (news == Lasting::News::began)
-    state_.note(LogLevel::warn,
-                "the clock differs from those of other nodes ahead_seconds=" + std::to_string(ahead / 1000) +
-                    " hint=\"of writes to one key in two regions the later one wins, by these "
-                    "clocks; see whether NTP runs here\"");
+    state_.note(LogLevel::warn, "the clock differs from those of other nodes ahead_seconds=" +
+                                    std::to_string((ahead + (ahead > 0 ? 500 : -500)) / 1000) +
+                                    " hint=\"check whether NTP runs on this machine\"");
   else if (news == Lasting::News::ended)
     state_.note(LogLevel::info, "the clock agrees with those of other nodes again");
 }

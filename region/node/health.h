@@ -19,7 +19,7 @@ int disk_shortage(const DiskSpace& disk);
 class Health {
  public:
   // Delays of messages are below this.
-  static constexpr int64_t kClockOffMs = 10'000;
+  static constexpr int64_t kClockOffMs = 750;  // A round trip can hide the rest of a second.
   // Restarts, pauses and takeovers are over sooner.
   static constexpr Duration kLasts = Duration::seconds(10);
 

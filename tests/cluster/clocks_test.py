@@ -21,6 +21,8 @@ SESSIONS = [f"session:{i}" for i in range(40)]
 
 
 class Site(Installation):
+    settings = ""
+
     def shift(self, name, seconds):
         with open(os.open(self.path(name + ".shift"), os.O_WRONLY | os.O_CREAT), "wb") as file:
             file.write(struct.pack("q", seconds))
@@ -31,12 +33,13 @@ class Site(Installation):
 
     def boot(self, boot_id, *names):
         self.write("boot_id", boot_id)
+        self.write("settings.toml", self.settings)
         for name in names:
             open(self.path(name + ".shift"), "ab").close()
             with mock.patch.dict(os.environ, LD_PRELOAD=os.path.abspath(os.environ["SHIFTED_CLOCK"]),
                                  ATOLL_CLOCK_SHIFT=self.path(name + ".shift"), ATOLL_BOOT_ID=self.path("boot_id"),
                                  ASAN_OPTIONS="verify_asan_link_order=0"):
-                self.start(name, "t.toml")
+                self.start(name, "t.toml", "--config", self.path("settings.toml"))
 
     def do(self, name, *words):
         with Client(self.port(name)) as client:
@@ -151,6 +154,7 @@ class ClocksTest(unittest.TestCase):
 
     def test_a_node_that_reboots_alone_waits_for_the_time(self):
         with Site() as site:
+            site.settings = "[replication]\nwait_for_clocks = true\n"
             names = ["eu-1", "us-1", "ap-1"]
             site.topology("t.toml", *names)
             site.run(*names)
@@ -165,6 +169,35 @@ class ClocksTest(unittest.TestCase):
             site.atoll("node", "repair-time", "eu-1", "-t", "t.toml")
             site.wait_until_ready("eu-1")
             self.assertEqual(site.do("eu-1", "EXISTS", *SESSIONS), len(SESSIONS))
+
+    def test_a_rebooted_quorum_serves_without_the_other_region(self):
+        with Site(replicas=3) as site:
+            names = ["us-1", "us-2", "us-3", "eu-1", "eu-2", "eu-3"]
+            site.topology("t.toml", *names)
+            site.run(*names)
+            site.await_all("time_confirmed")
+            site.write_sessions("us-1")
+            site.kill(*names)
+            site.boot("second", *names[:2])
+            site.wait_until_ready(*names[:2])
+            self.assertEqual(site.do("us-1", "EXISTS", *SESSIONS), len(SESSIONS))
+            self.assert_ttls_run(site, "us-2")
+
+    def test_a_fast_clock_in_another_region_shortens_no_ttl_and_is_named(self):
+        with Site() as site:
+            site.topology("t.toml", "eu-1", "us-1", "ap-1")
+            site.run("eu-1", "us-1", "ap-1")
+            site.await_all("time_confirmed")
+            site.shift("ap-1", 15)
+            began = time.monotonic()
+            site.do("eu-1", "SET", "{a}lock", 1, "EX", HOUR)
+            site.do("eu-1", "SET", "{a}brief", 1, "PX", 100)  # Its removal makes the regions ask for watermarks.
+            for _ in range(30):
+                time.sleep(0.1)
+                self.assertGreater(site.do("eu-1", "PTTL", "{a}lock") / 1000 + time.monotonic() - began, HOUR - 1)
+            site.shift("ap-1", -1)
+            wait_until("status names the clock", lambda: "the clock of ap-1 is 1 s behind" in site.say("status"))
+            self.assertEqual(site.say("status").count("the clock of"), 1)
 
     def test_every_node_that_waits_for_the_time_tells_its_clients_why(self):
         with Site(replicas=3) as site, ThreadPoolExecutor(len(SESSIONS)) as pool:

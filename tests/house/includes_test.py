@@ -49,7 +49,7 @@ SUB_FOLDERS = {
              "types/streams", "types"],
     "storage": ["interface", "files", "log", "tables"],
     "region/services": ["slow", "feed", "audit", "users", "pubsub", "tracking", "diagnosis"],
-    "region/core": ["formats", "cluster", "state", "replica", "operations", "quorum", "commit", "scheduler",
+    "region/core": ["formats", "cluster", "state", "clocks", "replica", "operations", "quorum", "commit", "scheduler",
                     "coordinator", "routing", "repair", "healing"],
     "region/node": ["events", "races"],
     "region/resp": ["protocol", "dispatch", "cluster", "commands", "waits", "transactions", "connection"],

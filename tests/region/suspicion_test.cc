@@ -82,45 +82,4 @@ TEST_CASE("suspicion: a peer runs an older version, it keeps the timeout of that
   CHECK(at.timeout_ms(Listener::kNear) == 1'500);
 }
 
-TEST_CASE("peers: frames have queued during a long pause, they do not set the node's time back", "[region]") {
-  Listener at(kForms);
-  const auto hear_all = [&at](uint64_t wall_ms) {
-    at.header.wall_ms = wall_ms;
-    for (const auto& [node, peer] : at.peers.all()) at.peers.hear(at.now, node, at.header);
-    at.peers.refresh_time(at.now);
-  };
-  constexpr uint64_t kBefore = 1'800'000'000'000, kAfter = kBefore + 600'000;
-  at.now.wall_ms = kBefore;
-  hear_all(kBefore);
-  at.now.monotonic = at.now.monotonic + Duration::seconds(600);
-  at.now.wall_ms = kAfter;
-  hear_all(kBefore);
-  CHECK(at.peers.time().agreed_ms(at.now) == kAfter);
-
-  at.pass(Duration::seconds(11));
-  hear_all(kBefore);  // The other clocks really are behind.
-  CHECK(at.peers.time().agreed_ms(at.now) == kBefore);
-}
-
-TEST_CASE("peers: all wall clocks are right, nothing else moves the time (rule 67)", "[region]") {
-  Listener at(kForms);
-  const auto hear_all = [&at](uint64_t delay_ms) {
-    at.header.wall_ms = at.now.wall_ms - delay_ms;
-    for (const auto& [node, peer] : at.peers.all()) at.peers.hear(at.now, node, at.header);
-    at.peers.refresh_time(at.now);
-  };
-  at.now.wall_ms = 1'800'000'000'000;
-  hear_all(0);
-  SECTION("frames are delayed") { hear_all(35'000); }
-  SECTION("the monotonic clock runs fast") {
-    at.pass(Duration::seconds(300));
-    hear_all(0);
-  }
-  SECTION("the machine is suspended") {
-    at.now.wall_ms += 3'600'000;
-    at.peers.refresh_time(at.now, {}, Duration::seconds(3'600));
-  }
-  CHECK(at.peers.time().data_ms(at.now) == at.now.wall_ms);
-}
-
 }  // namespace atolldb::region

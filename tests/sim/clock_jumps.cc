@@ -6,8 +6,8 @@
 namespace atolldb::sim {
 
 namespace {
-// One node gives a TTL and another judges it, so each may use half of the promised minute.
-constexpr Duration kTimeErrorMax = Duration::seconds(30);
+// One node gives a TTL and another judges it, so each may use half of the promised second.
+constexpr Duration kTimeErrorMax = Duration::millis(500);
 // A process needs longer than this to join, so the checker sees every process before it serves.
 constexpr Duration kLookAtClocksEvery = Duration::millis(100);
 constexpr uint64_t kLooksPerComparison = 10;
@@ -41,8 +41,9 @@ void ClockJumps::jump_later() {
     const auto machine = static_cast<uint32_t>(dice_.below(world_.machines()));
     if (wrong_.contains(machine) || is_minority(wrong_.size() + 1)) {
       const uint64_t most_ms =
-          1000 * (dice_.chance(1, 3) ? std::min<uint64_t>(90, plan_.clocks_off_s) : plan_.clocks_off_s);
-      const auto offset_ms = static_cast<int64_t>(dice_.below(2 * most_ms) - most_ms);
+          1000 * (dice_.chance(2, 3) ? std::min<uint64_t>(60, plan_.clocks_off_s) : plan_.clocks_off_s);
+      const auto offset_ms =
+          static_cast<int64_t>(1'000 + dice_.below(most_ms - 999)) * (dice_.chance(1, 2) ? 1 : -1);
       const bool is_corrected = !wrong_.insert(machine).second && dice_.chance(1, 3);
       world_.clock(machine).set_wall_offset(is_corrected ? 0 : offset_ms);
       ++jumps_;

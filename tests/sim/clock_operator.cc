@@ -10,7 +10,7 @@ constexpr uint32_t kLooksBeforeRepair = 6;  // Most waits end by themselves with
 }  // namespace
 
 ClockOperator::ClockOperator(World& world) : world_(world), processes_(world.machines()) {
-  if (world.options().waits_for_clocks) look_later();
+  if (world.options().waits_for_clocks.value_or(true)) look_later();
 }
 
 void ClockOperator::look_later() {
@@ -25,7 +25,7 @@ void ClockOperator::look_at(uint32_t machine) {
   if (process.generation != world_.generation(machine)) process = {world_.generation(machine)};
   if (process.knows_time || !world_.serves(machine) || ++process.looks < kLooksBeforeRepair) return;
   const auto status = nlohmann::json::parse(world_.ask(machine, region::Op::status));
-  process.knows_time = status["time_confirmed"] == true || status["standing"] != "joining";
+  process.knows_time = status["standing"] != "joining";
   if (status["time_awaited"] != true) return;
   for (uint32_t i = 0; i < world_.machines(); ++i) world_.clock(i).set_wall_offset(0);
   if (world_.serves(machine)) world_.ask(machine, region::Op::repair_time);

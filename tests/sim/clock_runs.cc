@@ -10,13 +10,14 @@ namespace {
 
 constexpr int64_t kClockHourMs = 3'600'000;
 
-enum class AfterReboot : uint8_t { waits, guesses };
+enum class AfterReboot : uint8_t { waits, asks_region, guesses };
 
 // A cluster that holds a key with an hour to live. The key's partition is the only one.
 class ClockStage : public Stage {
  public:
   ClockStage(uint64_t seed, uint32_t regions, uint32_t nodes, AfterReboot mode = AfterReboot::waits)
-      : Stage(single(seed, regions, nodes, mode)) {
+      : ClockStage(single(seed, regions, nodes, mode)) {}
+  explicit ClockStage(const WorldOptions& chosen) : Stage(chosen) {
     put(0, "session", region::Expiry::Kind::in, kClockHourMs);
     session_ends_ms_ = real_ms() + kClockHourMs;
     settle();
@@ -44,8 +45,8 @@ class ClockStage : public Stage {
   void expect_session(uint32_t machine) {
     set(machine, "other", "value");
     const region::Response found = get(machine, "session");
-    expect(found.found && std::abs(real_ms() + found.number - session_ends_ms_) <= 60'000,
-           "a key's expiry has moved by more than a minute at " + world.name(machine));
+    expect(found.found && std::abs(real_ms() + found.number - session_ends_ms_) <= 1'000,
+           "a key's expiry has moved by more than a second at " + world.name(machine));
   }
   void expect_waiting(uint32_t machine) {
     world.run_for(Duration::seconds(15));
@@ -69,12 +70,28 @@ class ClockStage : public Stage {
     read.seen = {{RegionId{static_cast<uint16_t>(world.region_of(from))}, call(from, std::move(write)).seen}};
     expect(call(to, std::move(read)).value == value, "a session does not find its write");
   }
+  // Takes a lock of 12 s, while `meanwhile` may pass 10 s. Other regions keep asking for watermarks.
+  void expect_lock_lasts(
+      uint32_t machine, const std::function<void()>& meanwhile = [] {}) {
+    put(machine, "brief", region::Expiry::Kind::in, 1);
+    const Instant began = world.now();
+    put(machine, "lock", region::Expiry::Kind::in, 12'000);
+    const Instant taken = world.now();
+    meanwhile();
+    world.run_for(began + Duration::seconds(11) - world.now());
+    expect(get(machine, "lock").found, "a lock ends a second early at " + world.name(machine));
+    world.run_for(taken + Duration::seconds(13) - world.now());
+    expect(!get(machine, "lock").found, "a lock ends a second late at " + world.name(machine));
+  }
+  int64_t draw_offset_ms() {
+    return static_cast<int64_t>(1'000 + dice.below(59'000)) * (dice.chance(1, 2) ? 1 : -1);
+  }
 
- private:
   static WorldOptions single(uint64_t seed, uint32_t regions, uint32_t nodes, AfterReboot mode) {
     WorldOptions out = options(seed, regions, nodes);
     out.partitions = 1;
-    out.waits_for_clocks = mode == AfterReboot::waits;
+    out.waits_for_clocks =
+        mode == AfterReboot::asks_region ? std::nullopt : std::optional(mode == AfterReboot::waits);
     return out;
   }
   int64_t real_ms() const { return MachineClock::kWallBaseMs + world.now().ns / 1'000'000; }
@@ -87,6 +104,7 @@ class ClockStage : public Stage {
     call(machine, std::move(request));
   }
 
+ private:
   int64_t session_ends_ms_ = 0;
 };
 
@@ -161,7 +179,8 @@ void future_stamps_of_one_region(uint64_t seed) {
   stage.expect_session_moves(0, 1);
   stage.settle();
   stage.expect_session(1);
-  expect(stage.total("expiry_stalled_ms") > uint64_t{kClockHourMs}, "the status hides that TTLs stand still");
+  expect(stage.total("expiry_stalled_ms") > uint64_t{kClockHourMs},
+         "the status hides that the regions are apart");
   stage.call(0, {.op = region::Op::repair_time});
   stage.settle();
   expect(stage.total("expiry_stalled_ms") == 0, "the repair has no effect");
@@ -226,6 +245,126 @@ void outage_with_lead(uint64_t seed) {
   }
 }
 
+// Every clock has had its own offset since before the cluster was founded.
+void steady_offsets(uint64_t seed) {
+  for (const uint32_t regions : {1U, 2U}) {
+    WorldOptions chosen = ClockStage::single(seed, regions, 3, AfterReboot::asks_region);
+    chosen.stretched = chosen.by_slots = regions == 1;
+    const Duration far = Duration::millis(40);
+    if (chosen.stretched) chosen.network.site_delays = {{{}, far, far}, {far, {}, far}, {far, far, {}}};
+    Prng dice(seed);
+    for (uint32_t i = 0; i < 3 * regions; ++i)
+      chosen.clocks_ahead_ms.push_back(static_cast<int64_t>(dice.below(60'000)) - 30'000);
+    ClockStage stage(chosen);
+    for (uint32_t turn = 0; turn < 4; ++turn) {
+      const uint32_t first = turn % regions * 3, coordinator = stage.set(first, "other", "value");
+      stage.expect_lock_lasts(first + (coordinator + 1) % 3, [&] {
+        turn < 2 ? stage.world.kill(coordinator, true) : stage.world.drain(coordinator);
+      });
+      stage.world.start(coordinator);
+      stage.world.run_for(Duration::seconds(20));
+    }
+    stage.world.kill(2, true);
+    stage.restart({0, 1}, true);
+    stage.world.run_for(Duration::seconds(10));
+    stage.expect_session(0);
+  }
+}
+
+// The clocks of one other region jump, and then those of both other regions, which are a majority.
+void far_clocks_jump(uint64_t seed) {
+  ClockStage stage(seed, 3, 1, AfterReboot::asks_region);
+  const int64_t offset_ms = stage.draw_offset_ms();
+  for (const int64_t ahead_ms : {offset_ms, -offset_ms}) {
+    stage.expect_lock_lasts(0, [&] { stage.world.clock(2).set_wall_offset(ahead_ms); });
+    for (const uint32_t machine : {0U, 1U, 2U})
+      expect(std::abs(stage.status(machine)["clock_ahead_ms"].get<int64_t>() -
+                      (machine == 2 ? ahead_ms : 0)) < 250,
+             "the status misjudges the clock of " + stage.world.name(machine));
+    stage.expect_lock_lasts(0, [&] { stage.world.clock(1).set_wall_offset(ahead_ms); });
+    stage.set_all_clocks(0);
+    for (const uint32_t machine : {0U, 1U, 2U}) stage.expect_session(machine);
+  }
+}
+
+// Frames to the third region queue behind large values for many seconds.
+void congested_links(uint64_t seed) {
+  ClockStage stage(seed, 3, 1, AfterReboot::asks_region);
+  for (const uint32_t machine : {0U, 1U}) {
+    stage.world.slow_down(machine, 2, 10'000);
+    for (int i = 0; i < 8; ++i) stage.set(machine, "large:" + std::to_string(i), Bytes(80'000, 'v'));
+  }
+  for (int turn = 0; turn < 4; ++turn)
+    stage.expect_lock_lasts(2, [&] {
+      for (int look = 0; look < 50; ++look) {
+        stage.world.run_for(Duration::millis(200));
+        const nlohmann::json status = stage.status(2);
+        expect(std::abs(status["wall_ms"].get<int64_t>() - stage.real_ms()) < 250 &&
+                   status["clock_ahead_ms"] == 0,
+               "a queue counts as a difference between clocks");
+      }
+    });
+}
+
+// The second region is down while a quorum of the first region reboots. It returns after the clocks are
+// corrected.
+void survivor_reboots(uint64_t seed) {
+  for (const int64_t ahead_ms : {0, 40'000}) {
+    ClockStage stage(seed, 2, 3, AfterReboot::asks_region);
+    for (uint32_t i = 0; i < 6; ++i) stage.world.kill(i, true);
+    for (const uint32_t machine : {0U, 1U}) {
+      stage.world.clock(machine).set_wall_offset(ahead_ms);
+      stage.world.start(machine);
+    }
+    stage.world.run_for(Duration::seconds(12));
+    stage.expect_lock_lasts(0, [&] { stage.set_all_clocks(0); });
+    stage.expect_real_speed(0, 1);
+    stage.expect_lock_lasts(0, [&] {
+      for (uint32_t i = 2; i < 6; ++i) stage.world.start(i);
+    });
+    for (uint32_t turn = 0; turn < (ahead_ms > 0 ? 11 : 1); ++turn) {
+      stage.expect_session(3);
+      stage.expect_lock_lasts(turn % 2 * 3);
+    }
+    expect(stage.total("expiry_stalled_ms") + stage.total("time_lead_ms") == 0, "the regions stay apart");
+    stage.expect_session(0);
+    stage.expect_real_speed(3, 0);
+  }
+}
+
+// One node misses a jump of all clocks and its correction. It must take its region's time before it
+// coordinates.
+void missed_jump(uint64_t seed) {
+  ClockStage stage(seed, 1, 3);
+  const uint32_t preferred = stage.set(0, "other", "value");
+  stage.isolate(preferred, true);
+  stage.set_all_clocks(2);
+  stage.set_all_clocks(0);
+  stage.isolate(preferred, false);
+  stage.world.run_for(Duration::seconds(30));
+  stage.expect_lock_lasts(preferred);
+}
+
+// Two regions have never agreed on the time. A session sees a key expire in one region, and moves to the
+// other.
+void session_from_fast_region(uint64_t seed) {
+  for (const int64_t ahead_ms : {1'500, 8'000}) {
+    WorldOptions chosen = ClockStage::single(seed, 2, 1, AfterReboot::asks_region);
+    chosen.clocks_ahead_ms = {0, ahead_ms};
+    ClockStage stage(chosen);
+    stage.expect_lock_lasts(0, [&] {
+      stage.put(0, "token", region::Expiry::Kind::in, ahead_ms + 900);
+      stage.world.run_for(Duration::seconds(1));
+      region::Request read{.op = region::Op::get, .key = Bytes("token")};
+      read.session = true;
+      read.deadline_ms = 9'000;
+      const region::Response first = stage.call(1, region::Request(read));
+      read.seen = {{RegionId{1}, first.seen}};
+      expect(!first.found && !stage.call(0, std::move(read)).found, "a session finds a key that had expired");
+    });
+  }
+}
+
 struct ClockRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -240,6 +379,12 @@ constexpr std::array kClockRuns{
     ClockRun{"clocks: lone reboot", lone_reboot},
     ClockRun{"clocks: half reboots", half_of_the_nodes_reboot},
     ClockRun{"clocks: outage", outage_with_lead},
+    ClockRun{"clocks: steady offsets", steady_offsets},
+    ClockRun{"clocks: far jumps", far_clocks_jump},
+    ClockRun{"clocks: congestion", congested_links},
+    ClockRun{"clocks: survivor", survivor_reboots},
+    ClockRun{"clocks: missed jump", missed_jump},
+    ClockRun{"clocks: moving session", session_from_fast_region},
 };
 
 }  // namespace

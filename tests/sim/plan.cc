@@ -39,6 +39,22 @@ void draw_thresholds(const Scenario& scenario, WorldOptions& world) {
   if (world.by_slots && dice.chance(1, 2)) world.clears.sync_chunk_bytes = 8U << 10;
 }
 
+// Most general runs that could be stretched clusters become one, with three sites.
+void draw_sites(const Scenario& scenario, WorldOptions& world) {
+  Prng dice(world.seed * 1'031);
+  if (!scenario.faults.empty() || scenario.no_faults || world.regions > 1 || world.n < 3 ||
+      2 * std::min(world.r, world.w) <= world.n || world.spares > 0 || scenario.weak_percent > 0 ||
+      dice.chance(1, 4))
+    return;
+  world.stretched = world.by_slots = true;
+  world.zones = 3;
+  auto& delays = world.network.site_delays;
+  delays.assign(world.zones, std::vector<Duration>(world.zones));
+  for (uint32_t a = 0; a < world.zones; ++a)
+    for (uint32_t b = 0; b < a; ++b)
+      delays[a][b] = delays[b][a] = Duration::millis(5 + static_cast<int64_t>(dice.below(36)));
+}
+
 WorldOptions draw_world(const Scenario& scenario, Prng& dice) {
   WorldOptions out;
   out.seed = dice.next();
@@ -79,6 +95,7 @@ WorldOptions draw_world(const Scenario& scenario, Prng& dice) {
   if (scenario.out_after_s.most > 0)
     out.out_after = Duration::seconds(static_cast<int64_t>(scenario.out_after_s.draw(dice)));
   draw_thresholds(scenario, out);
+  draw_sites(scenario, out);
   return out;
 }
 
@@ -533,7 +550,8 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);
   plan.clock_jumps = draw_clock_jumps(scenario, plan);
-  plan.world.waits_for_clocks = scenario.faults.empty() && seed % 7 != 0;
+  if (scenario.faults.empty() && seed % 7 != 0)
+    plan.world.waits_for_clocks = seed % 7 == 1 ? std::optional(true) : std::nullopt;
   plan.has_extents = scenario.extents;
   if (scenario.streams) plan_stream_story(plan);
   if (scenario.caches) plan_cache_story(plan);
@@ -556,7 +574,7 @@ std::string describe(const Plan& plan) {
          number(plan.clients) + " clients, " + number(plan.operations.size()) + " operations, " +
          number(plan.faults.size()) + " faults in " +
          number(static_cast<uint64_t>(plan.ends.ns / 1'000'000'000)) + " s" + (w.by_slots ? ", slots" : "") +
-         (w.whole_databases == UINT16_MAX ? ", all whole" : "") +
+         (w.stretched ? ", stretched" : "") + (w.whole_databases == UINT16_MAX ? ", all whole" : "") +
          (w.folds.delay == kFastFolds.delay ? ", fast folds" : "") +
          (w.clears.merged_at_once_max < 10 ? ", merges in steps" : "") +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +

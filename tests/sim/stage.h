@@ -41,6 +41,8 @@ class Stage {
         trace(world.name(machine) + ": " + std::string(text));
       };
     world.use_current_clients();
+    for (uint32_t i = 0; i < chosen.clocks_ahead_ms.size(); ++i)
+      world.clock(i).set_wall_offset(chosen.clocks_ahead_ms[i]);
     world.start_all();
     expect(world.run_until([this] { return world.serving(); }, Duration::seconds(30)), "nobody serves");
     world.run_for(Duration::seconds(3));

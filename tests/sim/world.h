@@ -62,8 +62,10 @@ struct WorldOptions {
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;  // A larger backlog may travel as a sync (rule 42).
   region::FoldPace folds;
   bool guards_plain_sets = true;  // the nodes' setting `guard_plain_sets`
-  // This is the nodes' setting `wait_for_clocks`. A rebooted, cut-off region then needs a ClockOperator.
-  bool waits_for_clocks = false;
+  // This is the nodes' setting `wait_for_clocks`. Unless it is false, a rebooted node may need a
+  // ClockOperator.
+  std::optional<bool> waits_for_clocks = false;
+  std::vector<int64_t> clocks_ahead_ms = {};  // A Stage starts its machines with these offsets.
   bool keep_facts = true;  // false: nothing is noted for checkers, and facts() knows nothing
   bool measure = false;    // what the engines' calls cost; see effort()
   bool clones = false;     // each machine may get a clone, see start_clone()

@@ -39,10 +39,13 @@ void Streams::mark_for_sessions() {
 void Streams::on(const AskMarker& m) {
   if (relay_elsewhere(m.partition)) return;
   Sending& sending = open_sending(m.partition, port_.region_of(from_));
-  sending.asked_for = std::max(sending.asked_for, m.stamp);
+  // A question must not advance this region's time, which would shorten its TTLs (rule 67). A region that
+  // needs a later watermark asks again.
+  const crdt::Hlc reached = canary("asked_watermark_moves_time") ? m.stamp : std::min(m.stamp, port_.stamp());
+  sending.asked_for = std::max(sending.asked_for, reached);
   sending.asked_by = from_;
   if (fresh_.contains(m.partition)) skip_beat(now_);
-  if (!port_.mark(m.partition, sending.asked_for, false)) sending.asked_for = {};
+  if (!port_.mark(m.partition, sending.asked_for, reached < m.stamp)) sending.asked_for = {};
 }
 
 void Streams::handle_marked(Now now, const std::set<PartitionId>& partitions) {

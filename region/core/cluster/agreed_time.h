@@ -1,21 +1,18 @@
 #pragma once
-// One node's idea of the time (docs/internals/replication.md, rule 67; tests/model/clock_model.py). `Peers`
-// owns it. It keeps two times, and the monotonic clock carries both between refreshes:
+// One node's time, as `TimeKeeper` has last decided it (docs/internals/replication.md, rule 67). The
+// monotonic clock carries two times between those decisions:
 //
 // - The *agreed time* estimates the real time. Clients name absolute times on this scale.
 // - The *data time* is the agreed time plus the *lead*. Timestamps and stored expiry times use this scale.
 //   The lead is zero until most clocks are set back. It lets TTLs run on, because timestamps cannot fall.
-//
-// Invariants, once the time is confirmed:
-// - Only a majority of all the cluster's clocks, or an operator, moves the agreed time. Nodes that are down
-//   count toward the cluster's size, as in Marzullo's algorithm (1984).
-// - The data time goes back by more than a minute only to join the data time of the peers.
 
+#include <algorithm>
 #include <cstdint>
+#include <cstdlib>
 #include <optional>
-#include <vector>
 
 #include "crdt/base/time.h"
+#include "crdt/causality/lead.h"
 #include "region/core/formats/clock_report.h"
 
 namespace atolldb::region {
@@ -25,73 +22,44 @@ inline int64_t offset_of(uint64_t time_ms, Now now) {
   return static_cast<int64_t>(time_ms - static_cast<uint64_t>(now.monotonic.ns / 1'000'000));
 }
 
-class AgreedTime {
- public:
-  // Clocks agree if they are this close. A node uses its own clock while that is within kOwnClockMs of the
-  // agreed time. A clock that jumps therefore takes its node at most 30 s off.
-  static constexpr int64_t kAgreeMs = 10'000, kOwnClockMs = 20'000;
+inline uint64_t time_at(int64_t offset, Now now) {
+  return static_cast<uint64_t>(std::max<int64_t>(0, now.monotonic.ns / 1'000'000 + offset));
+}
 
-  // Holds the report of a peer that is up. Times are offsets, except for the fields of ClockReport.
-  struct Reading {
-    int64_t clock = 0;
-    std::optional<int64_t> agreed;  // This is empty unless the peer's time is confirmed.
-    uint64_t lead_ms = 0, stalled_at_ms = 0, logged_ms = 0;
-  };
-  struct Survey {
-    std::vector<Reading> peers = {};
-    size_t nodes = 1;       // the size of the cluster
-    uint64_t stamp_ms = 0;  // the highest timestamp of this node's hybrid logical clock
-    bool is_joining = false;
-    bool may_lead = true;  // No node runs a version that would ignore the lead.
-  };
-  void refresh(Now now, const Survey& survey);
-  // Adds the time that the monotonic clock has missed (Host::suspended_time). Returns whether there was any.
-  bool note_suspended(Duration total);
-  // An operator vouches for the clocks that are up, and lets the data time go on from `stamp_ms`.
-  // Requires: is_repairable().
-  void repair(Now now, uint64_t stamp_ms);
-  bool is_repairable() const { return has_majority_ || is_unanimous_; }
+struct AgreedTime {
+  // Two times agree if they are this close.
+  static constexpr int64_t kAgreeMs = 500;
+  // A wall clock that is this close to the agreed time is used as it is, so that it matches local clients.
+  static constexpr int64_t kOwnClockMs = 100;
 
-  uint64_t agreed_ms(Now now) const;
-  uint64_t data_ms(Now now) const { return agreed_ms(now) + lead_ms_; }
-  const uint64_t& lead_ms() const { return lead_ms_; }
-  // Returns the data time at which the lead has last changed while this process was serving, or 0.
-  uint64_t lead_changed_ms() const { return lead_changed_ms_; }
-  // Returns how far this machine's wall clock is ahead of the agreed time.
-  int64_t clock_ahead_ms(Now now) const { return agreed_ ? offset_of(now.wall_ms, now) - *agreed_ : 0; }
-  // Returns how far the timestamp is ahead of the data time, or 0 if agreeing clocks can explain that.
-  uint64_t stall_ms(Now now, uint64_t stamp_ms) const;
-  bool is_confirmed() const { return is_confirmed_; }
-  // Returns whether a clock contradicts the agreed time, and no majority can settle that.
-  bool is_disputed() const { return is_disputed_; }
-  // Returns whether the time is a guess that is far from the last time on this node's disk.
-  bool is_doubtful(Now now) const;
-  // Returns whether the node must not join yet, because a minority of wrong clocks could explain its time.
-  bool is_awaited(bool has_lost_disk) const;
+  uint64_t agreed_ms(Now now) const {
+    if (!offset || std::abs(offset_of(now.wall_ms, now) - *offset) <= kOwnClockMs) return now.wall_ms;
+    return time_at(*offset, now);
+  }
+  uint64_t data_ms(Now now) const {
+    const uint64_t real_ms = agreed_ms(now);
+    return real_ms + lead.at(real_ms);
+  }
+  uint64_t lead_ms(Now now) const { return lead.at(agreed_ms(now)); }
+  // Returns whether the node must not join yet, because too few clocks show its time.
+  bool is_awaited(bool has_lost_disk) const { return lacks_clocks && (has_lost_disk || !may_be_founder); }
 
-  ClockReport report(Now now, uint64_t stamp_ms) const;
-  // Returns a record for the log if `last` no longer describes the clocks. `boot` is Host::boot_id.
-  std::optional<ClockRecord> next_record(Now now, uint64_t boot, const ClockRecord& last) const;
-  void restore(uint64_t boot, const ClockRecord& record);
+  std::optional<int64_t> offset;  // the offset of the agreed time
+  crdt::Lead lead;
+  uint64_t lead_changed_ms = 0;  // the data time at which the lead of this process has last changed, or 0
+  ClockReport for_older_peers;   // The sender fills in `agreed_ms` unless that is 0.
 
- private:
-  int64_t guess(Now now, const Survey& survey, const std::vector<int64_t>& clocks);
-  void resume_lead(Now now, const Survey& survey, bool has_inherited);
-  void inherit(int64_t own, const Survey& survey);
-  void keep_data_time(const std::vector<Reading>& peers);
-  void follow_leads(Now now, const Survey& survey);
-  void lead_to(int64_t data);
+  // These fields matter until the node joins.
+  bool lacks_clocks = false;
+  bool may_be_founder = false;  // The node has never known the time, and the running clocks agree.
+  Duration join_delay;          // The node listens this long for peers that could correct its time.
 
-  std::optional<int64_t> agreed_;  // the offset of the agreed time
-  std::optional<int64_t> data_;    // the offset of the data time, if that has been confirmed
-  std::optional<int64_t> steady_;  // the offset of this machine's clock when it last matched the agreed time
-  int64_t suspended_ms_ = 0;
-  uint64_t lead_ms_ = 0, lead_changed_ms_ = 0;
-  ClockRecord before_boot_;   // the record of an earlier boot of this machine
-  uint64_t earliest_ms_ = 0;  // The disk shows that the agreed time had come this far.
-  bool is_confirmed_ = false, has_majority_ = false, is_unanimous_ = false, is_disputed_ = false;
-  bool is_backed_ = false;  // At least half of all clocks show the agreed time.
-  bool may_lead_ = true, is_joining_ = true;
+  // These fields are for the status.
+  bool is_confirmed = false;  // A majority of the cluster's clocks has shown the agreed time.
+  bool has_majority = false;  // Such a majority shows the time with which the wall clock is compared.
+  bool is_disputed = false;   // A clock is far from the agreed time, and no majority can settle that.
+  int64_t clock_ahead_ms = 0;
+  uint64_t apart_ms = 0;  // how far the data time is ahead of the data time of another region
 };
 
 }  // namespace atolldb::region

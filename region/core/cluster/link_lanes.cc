@@ -60,6 +60,8 @@ std::optional<LinkLane> lane_of_type(BytesView message, bool is_small) {
     case MessageType::read_points:
     case MessageType::waited:
     case MessageType::hearing:
+    case MessageType::ask_clock:
+    case MessageType::clock_answer:
       return LinkLane::small_replies;
     case MessageType::forward:
       return is_small && canary("small_request_overtakes") ? LinkLane::small_replies : LinkLane::requests;

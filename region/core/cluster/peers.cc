@@ -17,8 +17,6 @@ namespace {
 // This caps a frame's measured queueing delay. No real delay is longer, and the cap fits into a Duration.
 constexpr int64_t kBehindMaxMs = 86'400'000;
 constexpr Duration kRemoteTimeoutMin = Duration::seconds(3), kRemoteTimeoutMax = Duration::seconds(10);
-// Frames that queue during a long pause of this node carry stale times, so the agreed time ignores them.
-constexpr Duration kLongPause = Duration::seconds(10), kQueuesEmptyWithin = Duration::seconds(10);
 // A tick that is late by more than this time shows that this process was paused.
 constexpr Duration kTimerSlack = Duration::millis(50);
 // A peer counts as gone after being down this long. A peer that was never heard may still be starting.
@@ -33,14 +31,8 @@ void note_clocks(Peer& peer, Now now, const FrameHeader& header) {
   const int64_t clock = offset_of(bounded_time(header.wall_ms), now);
   const Duration behind = Duration::millis(std::clamp<int64_t>(peer.time.clock - clock, 0, kBehindMaxMs));
   if (!peer.delay.note_frame(now.monotonic, behind)) peer.time.clock = clock;
-  const int64_t delay_ms = peer.time.clock - clock;
-  const uint64_t agreed_ms = header.time.is_present ? header.time.agreed_ms : header.wall_ms;
-  peer.time.agreed.reset();
-  if (agreed_ms != 0 && header.forms >= format_of(Feature::agreed_time))
-    peer.time.agreed = offset_of(bounded_time(agreed_ms), now) + delay_ms;
-  peer.time.lead_ms = bounded_time(header.time.lead_ms);
-  peer.time.stalled_at_ms = header.time.stalled_at_ms;
-  peer.time.logged_ms = bounded_time(header.time.logged_ms);
+  peer.time.wall_ms = header.wall_ms;
+  peer.time.report = header.time;
 }
 }  // namespace
 
@@ -81,7 +73,6 @@ Duration Peers::pause_until(Instant now) const {
 // Records that this node is running. Returns listening_time(), the time without this node's own pauses.
 Instant Peers::note_running(Instant now) {
   const Duration pause = pause_until(now);
-  if (pause >= kLongPause) time_held_until_ = now + kQueuesEmptyWithin;
   paused_ = paused_ + pause;
   ran_ = now;
   if (!began_) began_ = now;
@@ -229,16 +220,6 @@ bool Peers::note_forgot(NodeNumber node, uint32_t start) {
   peer->forgot = start;
   if (peer->local) forgot_[node] = start;
   return true;
-}
-
-void Peers::refresh_time(Now now, AgreedTime::Survey survey, Duration suspended) {
-  if (time_.note_suspended(suspended)) time_held_until_ = now.monotonic + kQueuesEmptyWithin;
-  survey.nodes = peers_.size() + 1;
-  survey.peers.reserve(peers_.size());
-  for (const auto& [node, peer] : peers_)
-    if (peer.up && (survey.is_joining || now.monotonic >= time_held_until_))
-      survey.peers.push_back(peer.time);
-  time_.refresh(now, survey);
 }
 
 }  // namespace atolldb::region

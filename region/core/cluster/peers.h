@@ -19,6 +19,14 @@
 
 namespace atolldb::region {
 
+// The times in the header of a peer's latest frame.
+struct HeaderTime {
+  int64_t clock =
+      0;  // the offset of `wall_ms` (see offset_of()), without the delay that the link has reported
+  uint64_t wall_ms = 0;
+  ClockReport report;
+};
+
 struct Peer {
   NodeNumber node{};
   RegionId region{};
@@ -52,7 +60,7 @@ struct Peer {
   uint32_t logged_forgot = 0;  // and what this node's log says of that
   // Of a process that has joined: its random, and when it was last heard. A second one is refused.
   std::optional<std::pair<uint32_t, Instant>> twin;
-  AgreedTime::Reading time;  // from its latest frame
+  HeaderTime time;
   // While the peer catches up, it lags in this many of the partitions that this node coordinates (rule 20).
   uint32_t lagging_partitions = 0;
   LinkDelay delay;
@@ -138,8 +146,6 @@ class Peers {
   const std::map<NodeNumber, uint32_t>& forgot() const { return forgot_; }
   const AgreedTime& time() const { return time_; }
   AgreedTime& time() { return time_; }
-  // Completes the survey with the clocks of the peers that are up, and passes it to time().
-  void refresh_time(Now now, AgreedTime::Survey survey = {}, Duration suspended = {});
 
   // In the order of their numbers.
   using All = std::vector<std::pair<NodeNumber, Peer>>;
@@ -165,7 +171,6 @@ class Peers {
   bool is_any_gone_ = false, has_heard_of_full_disk_ = false, is_any_disk_slow_ = false;
   LargeUpdates large_updates_;
   AgreedTime time_;
-  Instant time_held_until_{INT64_MIN};
 };
 
 }  // namespace atolldb::region

@@ -10,7 +10,17 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kBehindBytesMax = 64u << 20;  // for the whole node
+
+// Returns how long the session must wait because it may have seen a key expire that has not expired here.
+uint64_t expiry_wait_ms(const Term& term, const SeenIn& seen) {
+  if (!term.partition.data().dated() || canary("session_waits_for_no_expiry")) return 0;
+  const uint64_t seen_ms = crdt::Hlc{seen.stamp}.wall_ms();
+  const uint64_t here_ms = std::max(term.node.session_time_ms_max(), term.partition.stamp().wall_ms());
+  const bool waits = seen_ms > here_ms && seen_ms <= term.node.peer_time_ms_max() &&
+                     term.node.held.deadlines.first_of(term.partition.id) <= seen_ms;
+  return waits ? seen_ms - here_ms : 0;
 }
+}  // namespace
 
 // A region that was removed in an orderly way has delivered all that its sessions have seen (rule 28).
 crdt::Hlc SessionWaits::covered_of(RegionId region) const {
@@ -26,6 +36,8 @@ std::optional<Behind> SessionWaits::most_missing(const Request& request, bool wi
   std::optional<Behind> out;
   for (const SeenIn& seen : request.seen) {
     if (with_gone && term_.node.predates_disks(seen)) return Behind{seen.region, 0};
+    if (const uint64_t wait_ms = expiry_wait_ms(term_, seen); wait_ms > 0 && !out)
+      out = Behind{seen.region, wait_ms};
     if (seen.region == term_.node.region || (!with_gone && is_gone(seen.region))) continue;
     const crdt::Hlc covered = covered_of(seen.region);
     const crdt::Hlc wanted{seen.stamp};

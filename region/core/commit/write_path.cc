@@ -92,7 +92,7 @@ std::optional<crdt::strings::PlainValue> plain_value_of(const NodeState& node, c
   if (set.want_old) return std::nullopt;
   if (set.expiry.kind == Expiry::Kind::none) return {{set.value}};
   if (!set.expiry.gives_deadline() || !node.compatibility.has_agreed()) return std::nullopt;
-  const uint64_t until_ms = expiry_time_of(set.expiry, stamp, {node.peers.time().lead_ms()});
+  const uint64_t until_ms = expiry_time_of(set.expiry, stamp, node.peers.time().lead);
   if (until_ms <= stamp.wall_ms() || !crdt::fits_lone_deadline(until_ms)) return std::nullopt;
   return {{set.value, until_ms}};
 }

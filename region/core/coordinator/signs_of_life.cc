@@ -25,7 +25,8 @@ FrameHeader SignsOfLife::header() const {
   header.full = node_.full;
   header.disk_full = reports_full_disk(node_);
   header.wall_ms = node_.now.wall_ms;
-  header.time = node_.peers.time().report(node_.now, work_.hlc.highest().wall_ms());
+  header.time = node_.peers.time().for_older_peers;
+  if (header.time.agreed_ms != 0) header.time.agreed_ms = node_.agreed_time_ms();
   header.cluster = cluster_;
   header.synced = std::min(node_.journal.durable, node_.journal.told_end);
   header.forgot.assign(node_.peers.forgot().begin(), node_.peers.forgot().end());

@@ -74,6 +74,7 @@ enum class Feature : uint8_t {
   race_reports = 15,  // Regions compare their pops and locks, and a node's status names the keys of races.
   extents = 15,       // Strings that are changed in place are stored in extents (rule 84).
   // Version 0.7
+  clock_probes = 16,           // Nodes read clocks by round trips, and a lead can shrink (rule 67).
   paced_links = 16,            // Two nodes of different regions share one paced stream (rule 97).
   matching_coordinators = 16,  // Regions of equal size prefer corresponding coordinators (rule 93).
   streamed_syncs = 16,         // A sync keeps several chunks in flight (rule 94).

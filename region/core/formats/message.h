@@ -97,6 +97,8 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(211, keys_read, KeysRead)         \
   X(212, ask_points, AskReadPoints)   \
   X(213, read_points, ReadPoints)     \
+  X(214, ask_clock, AskClock)         \
+  X(215, clock_answer, ClockAnswer)   \
   X(130, ask_scripts, AskScripts)     \
   X(131, scripts, Scripts)            \
   X(156, ask_survey, AskSurvey)       \

@@ -449,7 +449,7 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
   cursor.interrupted.join(crdt::minus(unreported, crdt::floors_of(cursor.shown)));
   cursor.shown = clock;
   // A lead that has come and gone since the last page may have shown in a dump.
-  const uint64_t lead_ms = partition.data().lead().ms, changed_ms = node.peers.time().lead_changed_ms();
+  const uint64_t lead_ms = partition.data().lead().ms, changed_ms = node.peers.time().lead_changed_ms;
   const bool has_other_times =
       cursor.lead_ms != lead_ms || (cursor.time_ms < changed_ms && changed_ms <= now_ms);
   cursor.time_ms = std::max(cursor.time_ms, now_ms);

@@ -189,7 +189,7 @@ Result<crdt::Mutation> set_expiring_fields(crdt::Replica& data, const Request& r
 uint64_t expiry_time_of(const Expiry& expiry, crdt::Hlc stamp, crdt::Lead lead) {
   if (expiry.kind == Expiry::Kind::stored) lead = {};
   const uint64_t until_ms =
-      expiry.kind == Expiry::Kind::in ? stamp.wall_ms() + expiry.ms : lead.to_data(expiry.ms);
+      expiry.kind == Expiry::Kind::in ? lead.after(stamp.wall_ms(), expiry.ms) : lead.to_data(expiry.ms);
   return std::min(until_ms, crdt::kDeadlineMax);
 }
 

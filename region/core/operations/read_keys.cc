@@ -415,7 +415,7 @@ Response read_type(crdt::Replica& data, const Request& request) {
     response.value = kCopiedInPieces;
   const uint64_t until_ms = dated ? dated->deadline() : crdt::kNever;
   if (until_ms == crdt::kNever) return response;
-  response.number = static_cast<int64_t>(until_ms - data.time());
+  response.number = data.ttl_ms(until_ms);
   response.values.push_back(
       std::to_string(arg::StoredTimes::of(request) ? until_ms : data.lead().to_real(until_ms)));
   return response;

@@ -102,7 +102,7 @@ Response read_string(crdt::Replica& data, KeyView key, Bytes* memory) {
   if (shown->type != crdt::Type::none && shown->type != crdt::Type::string) return rejected(wrong_type());
   return {.found = shown->type == crdt::Type::string,
           .value = std::move(shown->value),
-          .number = shown->until_ms == crdt::kNever ? 0 : static_cast<int64_t>(shown->until_ms - data.time()),
+          .number = shown->until_ms == crdt::kNever ? 0 : data.ttl_ms(shown->until_ms),
           .hidden = shown->hidden};
 }
 

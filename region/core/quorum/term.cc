@@ -16,7 +16,7 @@ crdt::Hlc Term::next_stamp() const {
 
 void Term::raise_to_seen(const Request& request) const {
   if (request.seen.empty() || !partition.data().dated() || canary("session_raises_no_stamp")) return;
-  const uint64_t wall_max = node.peer_time_ms_max();
+  const uint64_t wall_max = node.session_time_ms_max();
   for (const SeenIn& seen : request.seen)
     if (const crdt::Hlc stamp{seen.stamp}; stamp.wall_ms() <= wall_max) partition.raise_stamp(stamp);
 }

@@ -250,9 +250,7 @@ bool Memory::awaits_word_of_history() const {
       peers_.all(), [this](const auto& one) { return one.second.local && !agreed_.contains(one.first); });
 }
 
-bool Memory::awaits_time() const {
-  return !joined_ && node_.host.waits_for_clocks && peers_.time().is_awaited(lost_);
-}
+bool Memory::awaits_time() const { return !joined_ && peers_.time().is_awaited(lost_); }
 
 std::string Memory::waits_for() const {
   if (is_to_be_told())
@@ -327,8 +325,7 @@ void Memory::try_join() {
   if (canary("start_waits_for_regions") && !regions_answered()) return;
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
   // The clocks of other regions may yet show that the clocks of this region are wrong (rule 67).
-  constexpr Duration kClocksWithin = Duration::seconds(10);
-  if (awaits_time() || (peers_.time().is_doubtful(node_.now) && age < kClocksWithin)) return;
+  if (awaits_time() || age < peers_.time().join_delay) return;
   if (awaits_word_of_history() && age < kRegionsWithin) return;
   if (may_be_of_new_region()) {
     if (awaits_word_of_data() && age < kFarAnswersWithin) return;

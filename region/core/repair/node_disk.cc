@@ -154,8 +154,6 @@ Status NodeDisk::recover() {
     partition->recount();
     work_.hlc.restore(std::max(work_.hlc.highest(), partition->stamp()));
   }
-  peers_.time().restore(node_.host.boot_id, clocks_);
-  peers_.time().note_suspended(node_.host.suspended_time());
   journal_.durable = journal_.told_end = node_.store.log_end();
   // Partitions that the replay found corrupt are reset once this incarnation has joined (Node::check_news).
   const bool lost = standing_ == Standing::lost || node_.store.log_damaged() || !held_.damaged.empty();
@@ -359,11 +357,9 @@ void NodeDisk::store(const EventFlagsRecord& record) {
   journal_.commit_from_reserve({.records = {to_bytes(record)}});
 }
 
-void NodeDisk::log_time() {
+void NodeDisk::log_time(const ClockRecord& record) {
   if (own_.joining || !compatibility_.allows(Feature::agreed_time) || !node_.store.has_room()) return;
-  const auto next = peers_.time().next_record(node_.now, node_.host.boot_id, clocks_);
-  if (!next) return;
-  clocks_ = *next;
+  clocks_ = record;
   journal_.commit_hearsay({.records = {to_bytes(clocks_)}});
 }
 

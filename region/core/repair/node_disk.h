@@ -49,8 +49,9 @@ class NodeDisk {
   const EventFlagsRecord& event_flags() const { return event_flags_; }
   // Logs the record, and keeps it in all later checkpoints. Requires: the store has a reserve.
   void store(const EventFlagsRecord& record);
-  // Logs the agreed time if it has changed, so that the next process can go on from there (rule 67).
-  void log_time();
+  // Logs the agreed time, so that the next process can go on from there (rule 67).
+  void log_time(const ClockRecord& record);
+  const ClockRecord& logged_time() const { return clocks_; }
 
  private:
   struct Replay;

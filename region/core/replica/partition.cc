@@ -70,7 +70,7 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       changes(journal.store, data_),
       staging(journal.store, id_in) {
   data_.read_time().keep_expired_if([&node] { return node.compatibility.allows(Feature::safe_expiry); });
-  data_.read_time().follow_lead(node.peers.time().lead_ms());
+  data_.read_time().follow_lead(node.peers.time().lead);
   changes.configure(node.topology);
 }
 

@@ -129,7 +129,7 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
   if (why == Placed::next_turn)
     return reject(node_, work_, job.to, Errc::busy,
                   "the request timed out behind large commands for its partition; try again soon");
-  if (node_.host.waits_for_clocks && node_.peers.time().is_awaited(false))
+  if (node_.peers.time().is_awaited(false))
     return reject(
         node_, work_, job.to, Errc::unavailable,
         "this node cannot know the time, because it hears too few clocks that agree; see `atoll status`");

@@ -269,8 +269,7 @@ Placed Router::place(Job& job) {
     return Placed::yes;
   }
   // The peers wait for the time too, so a forwarded request would time out without naming that cause.
-  if (node_.own.joining && node_.host.waits_for_clocks && node_.peers.time().is_awaited(false))
-    return Placed::nobody;
+  if (node_.own.joining && node_.peers.time().is_awaited(false)) return Placed::nobody;
   const auto to = known_.next_to_ask(job.partition);
   if (to) return forward(job, *to);
   partitions_.wake(job.partition);

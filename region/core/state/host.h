@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -26,7 +27,8 @@ struct Host {
   size_t walked_max = kWalkedMax;  // This is at least 1.
   FoldPace folds;
   bool guards_plain_sets = true;  // the setting `guard_plain_sets` (rule 46)
-  bool waits_for_clocks = true;   // the setting `wait_for_clocks` (rule 67)
+  // The setting `wait_for_clocks` (rule 67). If it is empty, a node waits only for the clocks of its region.
+  std::optional<bool> waits_for_clocks;
   // If set, this observer learns which writes an encoded update combines, and in which order (rule 23).
   std::function<void(BytesView update, const std::vector<const Request*>& writes)> on_batch;
   // If set, this observer sees each page of the change feed, with the data from which the page was read.

@@ -172,6 +172,8 @@ struct NodeState {
     return data_time_ms() +
            crdt::HybridClock::kDriftMaxMs * (compatibility.has_agreed_on(Feature::agreed_time) ? 1 : 2);
   }
+  // A session may advance a partition's time this far. More would shorten the TTLs of other clients.
+  uint64_t session_time_ms_max() const { return data_time_ms() + AgreedTime::kAgreeMs / 2; }
   bool has_other_regions() const { return present.size() > 1; }
   bool is_present(RegionId id) const { return topology::has_region(topology, id); }
   bool region_serves() const {

@@ -169,7 +169,7 @@ void read_replication(const Section& section, Settings& settings) {
   section.allow({"compression", "guard_plain_sets", "wait_for_clocks"});
   settings.compresses = section.flag("compression").value_or(true);
   settings.guard_plain_sets = section.flag("guard_plain_sets").value_or(true);
-  settings.wait_for_clocks = section.flag("wait_for_clocks").value_or(true);
+  settings.wait_for_clocks = section.flag("wait_for_clocks");
 }
 
 slow::Limits read_slow_log(const Section& section) {

@@ -54,11 +54,11 @@ struct Settings {
     TlsVersion oldest = TlsVersion::v1_3;
   } tls;
   uint64_t script_steps_max = kScriptStepsDefault;
-  uint64_t out_after_s = 0;      // 0: this node does not take part in automatic re-replication
-  bool compresses = true;        // whether traffic with other regions is compressed
-  bool guard_plain_sets = true;  // whether a SET without options gets a receipt, too
-  bool wait_for_clocks = true;   // whether a node that cannot know the time refuses to guess it
-  std::string text = {};         // the whole file, which the node passes on to machines that join
+  uint64_t out_after_s = 0;                  // 0: this node does not take part in automatic re-replication
+  bool compresses = true;                    // whether traffic with other regions is compressed
+  bool guard_plain_sets = true;              // whether a SET without options gets a receipt, too
+  std::optional<bool> wait_for_clocks = {};  // see Host::waits_for_clocks
+  std::string text = {};                     // the whole file, which the node passes on to machines that join
   slow::Limits slow_log = {};
   struct Sentinel {
     Announced announce;

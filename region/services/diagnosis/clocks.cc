@@ -12,17 +12,29 @@ Lines find_stalled_expiry(const Reports& nodes) {
   const auto worst = std::ranges::max_element(nodes, {}, stall_ms);
   if (worst == nodes.end() || stall_ms(*worst) == 0) return {};
   const std::string name = worst->value("node", ""), span = std::to_string(stall_ms(*worst) / 1000) + " s";
-  return {"TTLs stand still at " + name + ", because a wrong clock has left timestamps " + span +
-              " in the future",
-          "  Correct the clocks. Then wait that long, or run `atoll node repair-time " + name + "`.",
-          "  The command shortens the TTLs that are still running, in all regions, by " + span + "."};
+  const std::string command = "`atoll node repair-time " + name + "`";
+  const std::string price =
+      "  The command shortens the TTLs that are still running, in all regions, by " + span + ".";
+  if (worst->value("time_apart_ms", uint64_t{0}) == 0)
+    return {"TTLs stand still at " + name + ", because a wrong clock has left timestamps " + span +
+                " in the future",
+            "  Correct the clocks. Then wait that long, or run " + command + ".", price};
+  const std::string apart = "the time of " + name + " is " + span +
+                            " ahead of another region's, so that region's keys expire early at " + name;
+  const auto shrinks_ms = worst->value("time_shrinks_ms", uint64_t{0});
+  if (shrinks_ms == 0)
+    return {apart, "  Correct the clocks. The times of the regions then meet without a command."};
+  return {apart,
+          "  The times will meet in " + std::to_string(shrinks_ms / 1000) + " s: wait that long, or run " +
+              command + ".",
+          price};
 }
 
 Lines find_disputed_time(const Reports& nodes) {
   for (const Json& node : nodes)
     if (const std::string name = node.value("node", ""); node.value("time_awaited", false))
       return {name +
-                  " serves nothing until half of all nodes' clocks agree, because a wrong clock would expire "
+                  " serves nothing until more clocks agree, because a wrong clock would expire "
                   "keys",
               "  Correct the clocks, and start or reconnect the other nodes.",
               "  If those nodes stay away, run `atoll node repair-time " + name +

@@ -11,7 +11,7 @@
 namespace atolldb::diagnosis {
 namespace {
 
-constexpr int64_t kClockOffMs = 10'000;
+constexpr int64_t kClockOffMs = 750;  // A round trip can hide the rest of a second.
 constexpr uint64_t kAloneForMs = 10'000;
 constexpr uint64_t kExpiredMany = 1'000, kExpiredCountedMax = 10'000;  // Nodes stop counting at the maximum.
 
@@ -142,8 +142,11 @@ Lines find_remarks(const Reports& nodes) {
                       std::to_string(expired) + " expired keys to remove; reads do not find them");
     const auto ahead = node.value("clock_ahead_ms", int64_t{0});
     if (std::abs(ahead) >= kClockOffMs)
-      lines.push_back("the clock of " + name + " is " + std::to_string(std::abs(ahead) / 1000) + " s " +
-                      (ahead > 0 ? "ahead of" : "behind") + " the others'");
+      lines.push_back("the clock of " + name + " is " + std::to_string((std::abs(ahead) + 500) / 1000) +
+                      " s " + (ahead > 0 ? "ahead of" : "behind") + " the others'" +
+                      (node.value("clock_majority", true)
+                           ? ""
+                           : ", but no majority of clocks shows which time is right"));
   }
   return lines;
 }
