@@ -82,3 +82,4 @@ test('model expiry lockstep', python, args: [files('expiry_lockstep.py'), expiry
   timeout: 300)
 test('model expiry lockstep, more runs', python, args: [files('expiry_lockstep.py'), expiry_replicas, '1500'],
   suite: ['long'], timeout: 600)
+test('model disasters', python, args: [files('disaster_model.py')], suite: specifications, timeout: 120)
