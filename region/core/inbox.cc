@@ -187,6 +187,10 @@ void Inbox::on(const Hello& m) {
 
 void Inbox::on(const Position& m) { parts_.memory.on_position(from_, m); }
 
+void Inbox::on(const Witnessed& m) {
+  if (parts_.memory.on_witnessed(from_, m)) parts_.coordinators.depose_all();
+}
+
 void Inbox::on(const NeedExchange& m) {
   const Partition* partition = admit_sender(m.partition, m.epoch);
   if (partition == nullptr || m.epoch < partition->promised() || node_.own.standing == Standing::lost) return;

@@ -182,6 +182,8 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
     // This node's watermarks must reach the timestamps that the peer has given to sessions (rule 18).
     state_.work.hlc.observe(header.sessions, state_.data_time_ms());
   }
+  if (before.random == header.random && (header.synced < before.synced || !before.up || !before.linked))
+    memory_.rollbacks().tell_early(*state_.peers.find(from));
   // Lost disks and damaged rows must be handled before any vote in this frame is counted.
   check_news();
   if (heard == Peers::Heard::came_up) {
@@ -225,6 +227,7 @@ void Node::check_news() {
   if (state_.work.effects.any_forgot())
     for (const NodeNumber node : state_.work.effects.take_forgot())
       coordinators_.each([&](Coordinator& coordinator) { coordinator.on_forgot(node); });
+  if (memory_.is_rolled_back() && state_.store.has_room()) recover_from_rollback();
   if (!state_.held.damaged.empty() && memory_.joined()) recover_from_damage();
 }
 
@@ -536,6 +539,13 @@ void Node::recover_from_damage() {
     memory_.fetch_again(damaged, std::move(batch));
 }
 
+// A node that was rolled back has an outdated disk, and its incarnation would reuse dots (rule 102).
+void Node::recover_from_rollback() {
+  storage::Batch batch;
+  exchanges_.abandon_all(batch);
+  memory_.lose(std::move(batch));
+}
+
 void Node::handle_refused(Now now, NodeNumber by) {
   state_.now = now;
   versions_.disagree(by, "it does not have this node");
@@ -545,6 +555,7 @@ void Node::exchanged(const Exchanges::Pulled& pulled) {
   const PartitionId id = pulled.partition;
   Partition& partition = *wake(id);
   if (pulled.lost) memory_.on_exchanged(partition, pulled);
+  if (pulled.lost && memory_.take_if_forked(partition)) state_.held.damaged.insert(id);
   memory_.look_for_skipped_starts(partition);
   if (Coordinator* coordinator = wake_coordinator(id)) {
     coordinators_.count_own_log(id);

@@ -126,6 +126,8 @@ class Node {
   const HintStore& hints() const { return hints_.store(); }
   const Folding& folding() const { return folding_; }
   const Fitness& fitness() const { return fitness_; }
+  Memory::Needs recovery_needs() const { return memory_.needs(); }
+  Result<bool> forget_dead_peer(const std::string& name) { return memory_.forget_dead_peer(name); }
   Result<bool> forget_earlier_disk() { return memory_.forget_earlier_disk(); }
   // Returns how long TTLs will stand still here because of timestamps in the future, or 0 (rule 67).
   uint64_t expiry_stalled_ms() const;
@@ -150,6 +152,7 @@ class Node {
   void peer_down(NodeNumber node);
   void check_news();
   void recover_from_damage();
+  void recover_from_rollback();
   void merge_on();
   void tick_second();
   void refresh_time();

@@ -352,6 +352,8 @@ void add_node(Families& families, const json& status) {
   gauge("has_room", "atoll_has_room",
         "1 if the node accepts writes; 0 while it waits for a checkpoint or for disk space.");
   gauge("disk_full", "atoll_disk_full", "1 if the node refuses writes because its disk is full.");
+  gauge("lost_writes", "atoll_lost_writes",
+        "1 if the region may have lost acknowledged writes, and no operator has accepted the loss.");
   gauge("overloaded", "atoll_overloaded", "1 if the node has been overloaded in the last 30 seconds.");
   gauge("deferred", "atoll_deferred_requests", "Writes and large reads that wait for admission.");
   gauge("has_reserve", "atoll_has_reserve", "1 if the node accepts at least deletes.");

@@ -116,7 +116,12 @@ void AuditPort::look_at_itself() {
     record(audit::Kind::failover, is_full_ ? " cannot write to its disk" : " can write to its disk again");
   const bool is_lost = state_.own.standing == region::Standing::lost;
   if (std::exchange(is_resyncing_, is_lost) != is_lost)
-    record(audit::Kind::automatic, is_lost ? " fetches its data from other nodes" : " has fetched its data");
+    record(audit::Kind::automatic, is_lost     ? " fetches its data from other nodes"
+                                   : has_loss_ ? " has fetched the data that was left"
+                                               : " has fetched its data");
+  if (is_lost && state_.own.loss == region::WriteLoss::unaccepted && !std::exchange(has_loss_, true))
+    record(audit::Kind::failover, " finds that its region may have lost acknowledged writes");
+  has_loss_ = has_loss_ && is_lost;
 }
 
 void AuditPort::observe(audit::Event&& event, Duration delay) {

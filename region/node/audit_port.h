@@ -51,7 +51,7 @@ class AuditPort {
   // These say whether a node or region answered at the last look. One that has never answered is missing.
   std::map<NodeNumber, bool> nodes_;
   std::map<RegionId, bool> regions_;
-  bool is_full_ = false, is_resyncing_ = false;
+  bool is_full_ = false, is_resyncing_ = false, has_loss_ = false;
   std::multimap<Instant, audit::Event> observed_;  // by the time at which they are due
   Instant next_look_{INT64_MIN}, next_ask_{INT64_MIN};
 };

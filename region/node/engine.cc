@@ -313,8 +313,10 @@ class Engine::Impl {
     scan_keys(node, request, response);
     refuse_if_damaged(response);
   }
-  void forget_disk(const region::Request& /*request*/, region::Response& response) {
-    if (const Result<bool> forgotten = node.forget_earlier_disk())
+  void forget_disk(const region::Request& request, region::Response& response) {
+    const Result<bool> forgotten =
+        request.value.empty() ? node.forget_earlier_disk() : node.forget_dead_peer(request.value);
+    if (forgotten)
       response.found = *forgotten;
     else
       response = region::rejected(forgotten.error());

@@ -336,6 +336,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                             {"streams", lag.partitions}};
     if (!state.compatibility.allows(region::Feature::paced_links)) regions[region.name].erase("limit");
   }
+  const region::Memory::Needs needs = node.recovery_needs();
+  json awaited_nodes = json::array();
+  for (const NodeNumber number : needs.nodes) awaited_nodes.push_back(state.name_of(number));
   json status{
       {"node", state.name_of(state.self)},
       {"region", state.home().name},
@@ -359,6 +362,10 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"region_step", step_name(state.step)},
       {"regions_apart", state.host.regions_apart()},
       {"why_joining", node.why_joining()},
+      {"lost_writes", needs.consent || state.own.loss == region::WriteLoss::unaccepted},
+      {"awaits_consent", needs.consent},
+      {"awaits_regions", needs.regions},
+      {"awaited_nodes", awaited_nodes},
       {"start", state.own.start},
       // These fields say whether the node serves requests. `atoll dev up` waits until the node does.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},

@@ -14,7 +14,12 @@ struct FileBallot {
   uint64_t number = 0;  // of the file
   uint64_t ballot = 0;  // 0: only asks
   Bytes file;           // an encoded revision, to be accepted; empty: a promise is asked for
-  void fields(auto& io) { io(number, ballot, file); }
+  // Recovering nodes are to vote too, because the file gives up a region for which they wait (rule 103).
+  bool asks_recovering = false;
+  void fields(auto& io) {
+    io(number, ballot, file);
+    io.behind(asks_recovering, asks_recovering);
+  }
 };
 
 // One node's promise and vote for the topology file that it was asked about last.

@@ -96,7 +96,8 @@ class RegionProgress::View {
              " does not answer: start it, or give it up with a file that lacks it and --dead " +
              now.file.region(region).name;
     return name(region) + " does not serve all partitions under the new file yet" +
-           (silent.empty() ? "" : " (no answer from " + silent + ")");
+           (silent.empty() ? "; `atoll status` says what its nodes wait for"
+                           : " (no answer from " + silent + ")");
   }
 
   const topology::Revision& now;

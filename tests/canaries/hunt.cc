@@ -14,6 +14,7 @@
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/count_runs.h"
 #include "tests/sim/detour_runs.h"
+#include "tests/sim/disaster_runs.h"
 #include "tests/sim/expiry_runs.h"
 #include "tests/sim/extent_history.h"
 #include "tests/sim/failover_runs.h"
@@ -244,6 +245,7 @@ std::vector<std::string> checkers() {
   out.emplace_back("weak");
   out.emplace_back("pubsub");
   out.emplace_back("folding");
+  out.emplace_back("disasters");
   const sim::History history;
   sim::Probes probes;
   const sim::Facts facts(topology::Topology{}, {}, probes);
@@ -333,6 +335,10 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("ring: ")) {
     const auto wrong = sim::run_ring(where, seed);
     return wrong ? Catch{"rings", *wrong} : Catch{};
+  }
+  if (where.starts_with("disaster: ")) {
+    const auto wrong = sim::run_disaster(where, seed);
+    return wrong ? Catch{"disasters", *wrong} : Catch{};
   }
   if (where.starts_with("fold: ")) {
     const auto wrong = sim::run_fold(where, seed);

@@ -215,7 +215,11 @@ class Faults(BackupTest):
         early = cluster.run(*self.command(cluster, *restore, "--retry-limit", 10)[1:], check=False)
         plan = cluster.atoll(*restore, "--lost-node", survivor, "--dry-run", check=False)
         cluster.dev("down")  # Running nodes would exit when the survivor tells them of their earlier starts.
-        cluster.dev("up")
+        with ThreadPoolExecutor(1) as pool:
+            started = pool.submit(cluster.dev, "up")
+            while not started.done():
+                cluster.accept_losses()
+            started.result()
         late = cluster.run(*self.command(cluster, *restore)[1:], check=False)
         converge(cluster)
         self.assertEqual((write(cluster, [("GET", "counter")]), late.returncode), ([b"400"], 0), late.stderr)

@@ -217,6 +217,11 @@ class Cluster:
             path = os.path.join(self.node_dir(node), name)
             (shutil.rmtree if os.path.isdir(path) else os.remove)(path)
 
+    def accept_losses(self) -> None:
+        for status in json.loads(self.atoll("status", "--json", check=False) or "{}").get("nodes", []):
+            if status.get("lost_writes"):
+                self.run("node", "forget-disk", status["node"], "-t", self.topology)
+
     def cut(self, *ends):
         """Cuts the link between two regions or sites, or all links of one site."""
         return self.dev("cut", *ends)

@@ -78,6 +78,7 @@ class PeerEcho final : public region::MessageHandler {
   void on(const region::AskLeaf& m) override { add(m); }
   void on(const region::Leaf& m) override { add(m); }
   void on(const region::Configuration& m) override { add(m); }
+  void on(const region::Witnessed& m) override { add(m); }
   void on(const region::Hearing& m) override { add(m); }
   void on(const region::Revised& m) override { add(m); }
 

@@ -5,6 +5,7 @@
 
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/count_runs.h"
+#include "tests/sim/disaster_runs.h"
 #include "tests/sim/move_runs.h"
 #include "tests/sim/overload_runs.h"
 #include "tests/sim/pipeline_runs.h"
@@ -67,6 +68,12 @@ TEST_CASE("ring changes: each condition holds in the situation that needs it (ha
   const uint64_t seed = GENERATE(1, 2, 3);
   INFO(name << ", seed " << seed);
   CHECK(run_ring(name, seed).value_or("") == "");
+}
+
+TEST_CASE("disasters: a loss is reported, and the survivors serve again (G4, G12)", "[sim]") {
+  const std::string name = GENERATE(from_range(disaster_runs()));
+  INFO(name);
+  CHECK(run_disaster(name, 1).value_or("") == "");
 }
 
 }  // namespace atolldb::sim

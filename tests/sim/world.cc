@@ -567,6 +567,14 @@ namespace {
 bool begins(std::string_view text, std::string_view with) { return text.substr(0, with.size()) == with; }
 }  // namespace
 
+void World::accept_loss(uint32_t i, uint64_t process) {
+  at(now_ + Duration::millis(20), [this, i, process] {
+    if (generation(i) != process || has_vote(i)) return;
+    if (serves(i)) ask(i, region::Op::forget_disk);
+    if (!serves(i) || (asked_ && asked_->code == Errc::full)) accept_loss(i, process);
+  });
+}
+
 void World::line(uint32_t i, LogLevel level, std::string_view text) {
   if (begins(text, "coordinates ")) {
     probes_.hit(Probe::takeover);
@@ -575,6 +583,8 @@ void World::line(uint32_t i, LogLevel level, std::string_view text) {
     probes_.hit(Probe::memory_lost);
   } else if (begins(text, "too many replicas have lost")) {
     probes_.hit(Probe::too_few_kept_theirs);
+  } else if (begins(text, "this node waits until the loss")) {
+    if (options_.accepts_losses) accept_loss(i, generation(i));
   } else if (begins(text, "a peer is reached through a third region")) {
     probes_.hit(Probe::detour);
   }

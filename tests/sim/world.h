@@ -73,6 +73,7 @@ struct WorldOptions {
                        // with them.
   bool has_joins = false;  // Machines present join tokens, for which nodes propose revisions (join_story.h).
   bool reports_races = false;
+  bool accepts_losses = true;  // An operator accepts each loss that keeps a node from serving (rule 100).
 
   bool nodes_propose() const { return out_after > Duration{} || has_joins; }
 };
@@ -346,6 +347,7 @@ class World {
   void end_turn(uint32_t machine, std::string_view event, size_t bytes);
   void schedule_tick(uint32_t machine, Process& process, Instant truth);
   void end(uint32_t machine, bool power, bool noticed);
+  void accept_loss(uint32_t machine, uint64_t process);
   void line(uint32_t machine, LogLevel level, std::string_view text);
   void note(uint64_t word) {
     trace_hash_ = (trace_hash_ ^ word) * 0x9e3779b97f4a7c15ULL + (trace_hash_ >> 29);

@@ -53,6 +53,7 @@ std::optional<LinkLane> lane_of_type(BytesView message, bool is_small) {
     case MessageType::stands:
     case MessageType::raised:
     case MessageType::hint_kept:
+    case MessageType::witnessed:  // No vote may overtake the news of a rollback.
       return canary("vote_waits_in_line") ? LinkLane::large_replies : LinkLane::votes;
     case MessageType::forward_reply:
     case MessageType::keys_read:

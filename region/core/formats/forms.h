@@ -76,6 +76,7 @@ enum class Feature : uint8_t {
   // Version 0.7
   clock_probes = 16,           // Nodes read clocks by round trips, and a lead can shrink (rule 67).
   paced_links = 16,            // Two nodes of different regions share one paced stream (rule 97).
+  rollback_checks = 16,        // Peers tell a running node how far it had come (rule 102).
   matching_coordinators = 16,  // Regions of equal size prefer corresponding coordinators (rule 93).
   streamed_syncs = 16,         // A sync keeps several chunks in flight (rule 94).
 };

@@ -53,6 +53,7 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(151, stream_commit, StreamCommit) \
   X(10, hello, Hello)                 \
   X(11, position, Position)           \
+  X(149, witnessed, Witnessed)        \
   X(12, need_exchange, NeedExchange)  \
   X(13, pull, Pull)                   \
   X(14, chunk, Chunk)                 \
@@ -291,12 +292,22 @@ struct Position {
   crdt::Hlc marked;
   bool has_data = false;  // The sender is in another region, and holds updates.
   bool vouches = false;   // The sender knows that its own disk is current (OwnStart::vouches, rule 39).
+  // This identifies the process that had `known_start`, or is 0.
+  uint32_t known_random = 0;
   void fields(auto& io) {
     io(start, random, known_start, known_position.value, highest_start, running);
-    io.behind(marked != crdt::Hlc{} || has_data || vouches, marked);
-    io.behind(has_data || vouches, has_data);
-    io.behind(vouches, vouches);
+    const bool with_vouches = vouches || known_random != 0;
+    io.behind(marked != crdt::Hlc{} || has_data || with_vouches, marked);
+    io.behind(has_data || with_vouches, has_data);
+    io.behind(with_vouches, vouches);
+    io.behind(known_random != 0, known_random);
   }
+};
+struct Witnessed {                    // Tells a running node what the sender has heard from it (rule 102).
+  uint32_t sender = 0, receiver = 0;  // These are the randoms of the two incarnations.
+  uint64_t turn = 0;                  // This is one more than the highest turn that the sender has received.
+  storage::LogPosition synced;
+  void fields(auto& io) { io(sender, receiver, turn, synced.value); }
 };
 // The trouble that a node has with another node of its region, mildest first.
 enum class Trouble : uint8_t {

@@ -94,6 +94,9 @@ struct ForgotRecord {
 };
 // Says whether a disk that this node used before its present disk may come back (rule 39).
 enum class EarlierDisk : uint8_t { unsaid = 0, may_return = 1, forgotten = 2 };
+// Says whether the node's region may have lost acknowledged writes (rule 100). An acceptance lasts until the
+// node has recovered.
+enum class WriteLoss : uint8_t { unsaid = 0, none = 1, unaccepted = 2, accepted = 3 };
 
 struct StandingRecord {
   uint8_t standing = 0;
@@ -101,11 +104,13 @@ struct StandingRecord {
   EarlierDisk earlier_disk = EarlierDisk::unsaid;
   bool has_gap = false;
   HistoryGap gap;
+  WriteLoss loss = WriteLoss::unsaid;  // This field requires `has_gap`.
   void fields(auto& io) {
     io(standing);
     io.behind(forms > 0 || earlier_disk != EarlierDisk::unsaid || has_gap, forms);
     io.behind(earlier_disk != EarlierDisk::unsaid || has_gap, earlier_disk);
     io.behind(has_gap, has_gap, gap.after, gap.before);
+    io.behind(has_gap && loss != WriteLoss::unsaid, loss);
   }
 };
 struct PullBeginRecord {

@@ -13,7 +13,7 @@ Status FileVoter::answer(BytesView ballot) {
     if (revision->number != asked->number || revision->file.digest != node_.topology.digest)
       return {Errc::refused, "the topology file is another cluster's, or has another number than its ballot"};
   }
-  if (node_.own.joining || node_.own.standing != Standing::vote) return ok();
+  if (node_.own.joining || (node_.own.standing != Standing::vote && !asked->asks_recovering)) return ok();
   FileVote next = vote_;
   if (!next.answer(node_.revision.number, *asked)) return ok();
   // A ballot that is repeated costs no sync.

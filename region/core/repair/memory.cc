@@ -58,6 +58,7 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   answer.random = hello.random;
   answer.known_start = peer.start;
   answer.known_position = peer.synced;
+  answer.known_random = peer.random;
   answer.highest_start = std::max({peer.start, peer.forgot, highest_start_in_clocks(from)});
   answer.vouches = own_.vouches;
   if (!peer.local) {
@@ -110,29 +111,6 @@ void Memory::look_for_skipped_starts(const Partition& partition) {
   node_.note(LogLevel::warn, "this node has started from an outdated disk, and fetches its later writes");
 }
 
-// Returns whether the disk has lost writes that no other node can supply. The node would answer with older
-// values, so it does not join until an operator accepts the loss.
-bool Memory::awaits_consent_to_loss() const {
-  if (joined_ || !lost_ || is_loss_accepted_ || !node_.held.damaged.empty()) return false;
-  return std::ranges::any_of(partitions_(), [this](const Partition* one) { return !can_regain(*one); });
-}
-
-Result<bool> Memory::forget_earlier_disk() {
-  if (awaits_consent_to_loss()) {
-    is_loss_accepted_ = true;
-    return true;
-  }
-  if (!own_.earlier_disk_may_return) return false;
-  if (own_.joining || own_.standing != Standing::vote)
-    return {Errc::unavailable,
-            "the node is still fetching its data, and may yet need its earlier disk; try again when `atoll "
-            "status` shows the state vote"};
-  if (!node_.store.has_reserve()) return {Errc::full, "the node's disk is full; give the disk more space"};
-  log_earlier_disk(EarlierDisk::forgotten);
-  node_.note(LogLevel::info, "an operator has ruled out that an earlier disk of this node comes back");
-  return true;
-}
-
 // Returns the region's highest watermark, including those learned from other coordinators of this region.
 crdt::Hlc Memory::highest_marker(RegionId region) const {
   crdt::Hlc highest = work_.sessions.marker(region);
@@ -155,7 +133,12 @@ void Memory::on_position(NodeNumber from, const Position& position) {
     return;
   }
   const auto known = std::pair(position.known_start, position.known_position);
-  const bool older = known > std::pair(disk_start_, disk_position_) && !canary("old_disk_votes");
+  // An empty disk that has joined without this witness may have taken the number of an earlier incarnation.
+  const bool is_of_other_disk = position.known_start == disk_start_ && position.known_random != 0 &&
+                                own_.logged.random != 0 && position.known_random != own_.logged.random &&
+                                !canary("longer_log_hides_loss");
+  const bool older =
+      (known > std::pair(disk_start_, disk_position_) || is_of_other_disk) && !canary("old_disk_votes");
   is_outdated_ = is_outdated_ || older;
   if (!lost_ && older) {
     lost_ = true;
@@ -213,7 +196,7 @@ std::vector<NodeNumber> Memory::missing_at_first_start() const {
   std::vector<NodeNumber> missing;
   if (disk_start_ != 0 || lost_) return missing;
   for (const auto& [node, peer] : peers_.all())
-    if (peer.local && !agreed_.contains(node)) missing.push_back(node);
+    if (peer.local && !agreed_.contains(node) && !dead_.contains(node)) missing.push_back(node);
   // A stretched cluster begins only with all of its nodes, because a site that is cut off may hold its data.
   const auto votes = [this](const auto& one) { return peers_.votes(one.first); };
   if (node_.topology.is_stretched() && std::ranges::none_of(peers_.all(), votes)) return missing;
@@ -260,6 +243,7 @@ std::string Memory::waits_for() const {
     if (node_.configurations.disagrees(node) && (disk_start_ == 0 || gives_way_to(peer)))
       return node_.name_of(node) +
              " has another topology file: " + node_.configurations.find(node)->elsewhere;
+  if (node_.store.disk_full(storage::Room::reserve)) return "its disk is full; give the disk more space";
   if (awaits_consent_to_loss())
     return "its disk has lost writes that no other node has; bring back an intact disk, or accept the loss "
            "with `atoll node forget-disk " +
@@ -292,7 +276,7 @@ void Memory::tell_if_waiting() {
 bool Memory::is_awaited_when_down(NodeNumber node) const {
   const topology::Revision& now = node_.revision;
   const bool has_gone_out = now.is_out(node) && (!now.moves() || find_out(now.other_out, node) != nullptr);
-  return node_.topology.strict_disks && !has_gone_out;
+  return node_.topology.strict_disks && !has_gone_out && !dead_.contains(node);
 }
 
 void Memory::try_join() {
@@ -319,7 +303,8 @@ void Memory::try_join() {
   if (against > 0 && disk_start_ == 0 && (witnesses + 1) * 2 <= node_.home().nodes.size()) return;
   if (!missing_at_first_start().empty()) return;
   const bool alone = peers_.all().empty();
-  if (has_local_peers() ? witnesses == 0 || age < kHearAtLeast : !alone && age < kRegionsWithin) return;
+  const bool lacks_witness = witnesses == 0 && !are_local_peers_dead();
+  if (has_local_peers() ? lacks_witness || age < kHearAtLeast : !alone && age < kRegionsWithin) return;
   // An empty disk may belong to an old node in a region that has lost all disks. Only other regions then know
   // the node's earlier incarnations.
   if (canary("start_waits_for_regions") && !regions_answered()) return;
@@ -335,6 +320,9 @@ void Memory::try_join() {
   }
   start_above_floors();
   own_.earlier_disk_may_return = own_.earlier_disk_may_return || (is_outdated_ && !is_loss_accepted_);
+  if (is_outdated_ && own_.loss == WriteLoss::accepted) own_.loss = WriteLoss::none;
+  // A new region has lost nothing, which its node must still know after a restart.
+  if (is_loss_accepted_ || is_of_new_region_) own_.loss = WriteLoss::accepted;
   join(std::exchange(on_joining_, {}));
 }
 
@@ -348,11 +336,13 @@ void Memory::join(storage::Batch&& batch) {
   if (own_.gap == HistoryGap::undecided()) set_gap({marked_, lowest_next_stamp()});
   own_.logged.gap = own_.gap;
   batch.records.insert(batch.records.begin(),
-                       to_bytes(StandingRecord{static_cast<uint8_t>(standing), 0, earlier, true, own_.gap}));
+                       to_bytes(StandingRecord{static_cast<uint8_t>(standing), 0, earlier, true, own_.gap,
+                                               lost_ ? own_.loss : WriteLoss::unsaid}));
   own_.logged.placement = node_.configurations.own().placement;
   batch.records.push_back(to_bytes(StartRecord{own_.start, own_.random, own_.logged.placement}));
   journal_.commit_from_reserve(std::move(batch));
   own_.logged.start = own_.start;
+  own_.logged.random = own_.random;
   own_.logged.standing = standing;
   work_.out.run_when(node_.store.log_end(), [this, standing, start = own_.start] {
     if (start != own_.start) return;  // The node has lost its state again.
@@ -371,7 +361,7 @@ void Memory::lose(storage::Batch&& batch) {
   own_.standing = Standing::lost;
   own_.joining = true;
   joined_ = lost_ = true;
-  is_of_new_region_ = false;
+  is_of_new_region_ = is_rolled_back_ = told_too_few_ = false;
   regaining_done_ = false;
   exchanged_.clear();
   shared_.forget_all();
@@ -398,6 +388,9 @@ bool Memory::note_forgot(NodeNumber node, uint32_t began) {
 }
 
 void Memory::tick() {
+  rollbacks_.tick();
+  std::erase_if(dead_,
+                [this](NodeNumber node) { return peers_.up(node) || own_.standing == Standing::vote; });
   if (own_.joining && !joined_) {
     if (node_.now.monotonic - asked_ >= kAskEvery) ask();
     try_join();

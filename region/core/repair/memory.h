@@ -3,12 +3,14 @@
 // docs/internals/replication.md. A process begins by asking its peers how far they have heard that its log
 // was synced. If one knows more than the disk does, the node has lost its memory: it takes part without a
 // vote until complete exchanges have brought back what it had acknowledged.
+// Rules 100 to 102 cover the losses that no exchange can repair, and the rollback of a running node.
 
 #include <functional>
 #include <map>
 #include <set>
 
 #include "region/core/repair/exchange.h"
+#include "region/core/repair/rollback_watch.h"
 #include "region/core/repair/shared_fetches.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
@@ -52,16 +54,35 @@ class Memory {
   void on_exchanged(const Partition& partition, const Exchanges::Pulled& pulled);
   void on_ask_fetch(NodeNumber from, const AskFetch& ask, const Partition& partition);
   void on_fetch_state(NodeNumber from, const FetchState& state) { shared_.on_state(from, state); }
-  // A damaged row: the node begins a new start without memory, in the running process. Commits `batch`, which
-  // has what was forgotten.
+  // A damaged row or a rollback: the node begins a new start without memory, in the running process. Commits
+  // `batch`, which has what was forgotten.
   void lose(storage::Batch&& batch);
   // The node has lost its memory, and has not fetched enough yet to vote again.
   bool regaining() const { return own_.standing == Standing::lost && !regaining_done_; }
   // More damaged rows were found while regaining(): these partitions are fetched from the beginning.
   void fetch_again(const std::set<PartitionId>& partitions, storage::Batch&& batch);
-  // An operator has ruled out that an earlier disk of this node comes back. Returns whether anything has
-  // waited for that disk. Errc::unavailable, Errc::full.
+  // An operator has ruled out that an earlier disk of this node comes back, and accepts the loss of its
+  // writes. Returns whether anything has waited for that. Errc::unavailable, Errc::full.
   Result<bool> forget_earlier_disk();
+  // An operator has declared a peer dead (rule 101). Returns whether this node has waited for that peer.
+  // Errc::invalid, Errc::refused, Errc::full.
+  Result<bool> forget_dead_peer(const std::string& name);
+  // Describes what keeps this node from voting, as far as an operator can change it.
+  struct Needs {
+    bool consent = false;        // The loss of writes has to be accepted.
+    bool regions = false;        // No other region can supply the data.
+    std::set<NodeNumber> nodes;  // These nodes of the region are down.
+  };
+  Needs needs() const;
+
+  // Returns whether this node has just learned that it was rolled back. The caller must then depose the
+  // node's coordinators at once, and call lose() when the store has room.
+  bool on_witnessed(NodeNumber from, const Witnessed& message);
+  bool is_rolled_back() const { return is_rolled_back_; }
+  RollbackWatch& rollbacks() { return rollbacks_; }
+  // Returns true, once, if the partition may hold reused dots, and other replicas have proved to hold its
+  // data.
+  bool take_if_forked(const Partition& partition);
   // After a jump of its start, a node learns of an outdated disk only by the updates of starts that it
   // skipped.
   void look_for_skipped_starts(const Partition& partition);
@@ -95,6 +116,12 @@ class Memory {
   bool is_awaited_when_down(NodeNumber node) const;
   bool may_be_of_new_region() const;
   bool awaits_consent_to_loss() const;
+  bool may_have_lost_writes(const Partition& partition) const;
+  void note_loss();
+  void log_loss(WriteLoss loss);
+  StandingRecord standing_with_loss(Standing standing) const;
+  std::set<NodeNumber> awaited_to_join() const;
+  bool are_local_peers_dead() const;
   bool awaits_word_of_data() const;
   bool awaits_word_of_history() const;
   std::vector<NodeNumber> missing_at_first_start() const;
@@ -118,6 +145,7 @@ class Memory {
   bool is_alone(const Partition& partition) const;  // no other replica counts, as far as this disk knows
   std::vector<NodeNumber> witnesses(const Partition& partition) const;
   std::vector<NodeNumber> far_witnesses(const Partition& partition) const;
+  std::vector<NodeNumber> far_replicas_if_all_lost(const Partition& partition) const;
   bool has_local_peers() const;
   bool regions_answered() const;
 
@@ -129,6 +157,11 @@ class Memory {
   Exchanges& exchanges_;
   Partitions partitions_;
   SharedFetches shared_{node_, work_, exchanges_};
+  RollbackWatch rollbacks_{node_, work_};
+  bool is_rolled_back_ = false;   // The next incarnation has yet to begin.
+  std::set<PartitionId> forked_;  // The incarnation that was rolled back has issued dots in these partitions.
+  std::set<NodeNumber> dead_;     // An operator has declared these peers dead, and they have stayed down.
+  bool is_held_by_loss_ = false;  // The recovery ends only when an operator has accepted the loss.
   uint32_t disk_start_ = 0;
   storage::LogPosition disk_position_;
   storage::Batch on_joining_;

@@ -47,6 +47,22 @@ std::vector<NodeNumber> Memory::far_witnesses(const Partition& partition) const 
   return out;
 }
 
+// Returns the replicas of all other regions if all of them run and are recovering too. No region would ever
+// have a voter to recover from, so each region takes what the others have left (rule 101).
+std::vector<NodeNumber> Memory::far_replicas_if_all_lost(const Partition& partition) const {
+  std::vector<NodeNumber> out;
+  if (is_of_new_region_ || node_.step == topology::RegionStep::arriving || canary("lost_regions_deadlock"))
+    return out;
+  for (const topology::Region& region : node_.topology.regions) {
+    if (region.id == node_.region) continue;
+    for (const NodeNumber replica : node_.rings.replicas(region.id, partition.id)) {
+      if (!peers_.up(replica) || peers_.find(replica)->vote || peers_.find(replica)->joining) return {};
+      out.push_back(replica);
+    }
+  }
+  return out;
+}
+
 bool Memory::can_regain_now(const Partition& partition) const {
   const auto has_it = [this](NodeNumber node) { return peers_.up(node) && peers_.votes(node); };
   const std::vector<NodeNumber> others = witnesses(partition);
@@ -69,8 +85,10 @@ bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& 
   const auto far = far_witnesses(partition);
   // A node without data needs a source to recover from, or it would report existing keys as absent.
   const bool may_do_without = !node_.has_other_regions() || !partition.data().clock().empty();
-  return (far.empty() ? may_do_without : std::ranges::any_of(far, has)) &&
-         (!node_.rings.moves(partition.id) || is_given_back(node_.rings.target(partition.id)));
+  const bool has_source = !far_replicas_if_all_lost(partition).empty() ? has_far_data(partition)
+                          : far.empty()                                ? may_do_without
+                                                                       : std::ranges::any_of(far, has);
+  return has_source && (!node_.rings.moves(partition.id) || is_given_back(node_.rings.target(partition.id)));
 }
 
 // Returns whether all other replicas are up, but too few of them vote for an ordinary recovery. An update
@@ -82,7 +100,7 @@ bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& 
 bool Memory::too_few_kept_theirs(const Partition& partition) const {
   if (is_alone(partition)) return false;
   const auto is_there = [this](NodeNumber node) {
-    return node == node_.self || (peers_.up(node) && !peers_.find(node)->joining);
+    return node == node_.self || dead_.contains(node) || (peers_.up(node) && !peers_.find(node)->joining);
   };
   const auto has_gathered = [&](const RingMembers& ring) {
     return std::ranges::count_if(ring.nodes, is_there) >= (is_of_new_region_ ? ring.w : ring.n());
@@ -116,7 +134,9 @@ bool Memory::regained(const Partition& partition) const {
   if (has_enough(partition, done.with_vote)) return true;
   if (!too_few_kept_theirs(partition)) return false;
   const auto have = [&](NodeNumber node) { return done.any.contains(node); };
-  const auto is_done = [&](NodeNumber node) { return have(node) || (is_of_new_region_ && !peers_.up(node)); };
+  const auto is_done = [&](NodeNumber node) {
+    return have(node) || dead_.contains(node) || (is_of_new_region_ && !peers_.up(node));
+  };
   if (!std::ranges::all_of(witnesses(partition), is_done)) return false;
   return hold_all_committed(partition, done.with_vote) || has_far_data(partition);
 }
@@ -124,6 +144,8 @@ bool Memory::regained(const Partition& partition) const {
 bool Memory::has_far_data(const Partition& partition) const {
   const auto done = exchanged_.find(partition.id);
   const auto gave = [&](NodeNumber n) { return done != exchanged_.end() && done->second.any.contains(n); };
+  if (const auto lost = far_replicas_if_all_lost(partition); !lost.empty())
+    return std::ranges::all_of(lost, gave);
   const auto far = far_witnesses(partition);
   return std::ranges::all_of(far, gave) && (!far.empty() || !node_.has_other_regions());
 }
@@ -150,19 +172,15 @@ void Memory::on_exchanged(const Partition& partition, const Exchanges::Pulled& p
 }
 
 void Memory::regain() {
-  bool all = true;
+  bool all = true, has_loss = false;
   uint64_t ids_forgotten_ms = 0;
   for (Partition* partition : partitions_()) {
     const bool last_resort = too_few_kept_theirs(*partition);
     if (last_resort || is_alone(*partition))  // The request ids of increments may be lost.
       ids_forgotten_ms =
           std::max(work_.hlc.highest().wall_ms(), node_.data_time_ms()) + crdt::HybridClock::kDriftMaxMs;
-    const bool is_new = is_of_new_region_ || node_.step == topology::RegionStep::arriving;
     const bool needs_far = last_resort && !hold_all_committed(*partition, voting_replicas(*partition));
-    if (needs_far && !is_new && !std::exchange(told_too_few_, true))
-      node_.note(LogLevel::error,
-                 "too many replicas have lost their disks: what only they had acknowledged is lost, the rest "
-                 "comes from all that are left and from other regions");
+    has_loss = has_loss || may_have_lost_writes(*partition);
     if (regained(*partition)) continue;
     all = false;
     const Done& done = exchanged_[partition->id];
@@ -177,9 +195,15 @@ void Memory::regain() {
     // A replica that was pulled before it became a voter may have been empty then, so it is pulled again.
     if (last_resort && !needs_far) want(witnesses(*partition), true);
     if (needs_far && !share_fetch(*partition)) want(far_witnesses(*partition), true);
+    if (needs_far || is_alone(*partition)) want(far_replicas_if_all_lost(*partition), false);
   }
-  if (!all || regaining_done_ || !node_.held.damaged.empty()) return;
+  is_held_by_loss_ = is_held_by_loss_ && has_loss;
+  if (has_loss) note_loss();
+  if (!all || is_held_by_loss_ || regaining_done_ || !node_.held.damaged.empty() || !node_.store.has_room())
+    return;
   regaining_done_ = true;
+  forked_.clear();
+  if (own_.loss == WriteLoss::accepted) own_.loss = WriteLoss::none;
   RegainedRecord regained;
   regained.ids_forgotten_ms = ids_forgotten_ms;
   for (Partition* partition : partitions_()) {
@@ -188,7 +212,7 @@ void Memory::regain() {
   }
   storage::Batch batch;
   batch.records.push_back(to_bytes(regained));
-  batch.records.push_back(to_bytes(StandingRecord{static_cast<uint8_t>(Standing::vote)}));
+  batch.records.push_back(to_bytes(standing_with_loss(Standing::vote)));
   journal_.commit(std::move(batch));
   own_.logged.standing = Standing::vote;
   work_.out.run_when(node_.store.log_end(), [this, start = own_.start] {

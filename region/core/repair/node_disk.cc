@@ -29,12 +29,16 @@ struct NodeImage {
   topology::RegionPlacements placement;
   bool earlier_disk_may_return = false;
   HistoryGap gap;
+  WriteLoss loss = WriteLoss::none;
+  uint32_t logged_random = 0;  // This belongs to `start`, whereas `random` may be that of a joining process.
   void fields(auto& io) {
     io(start, random, standing, hlc, known);
-    const bool has_gap = gap != HistoryGap();
+    const bool has_loss = loss != WriteLoss::none || logged_random != 0;
+    const bool has_gap = gap != HistoryGap() || has_loss;
     io.behind(!placement.empty() || earlier_disk_may_return || has_gap, placement);
     io.behind(earlier_disk_may_return || has_gap, earlier_disk_may_return);
     io.behind(has_gap, gap.after, gap.before);
+    io.behind(has_loss, loss, logged_random);
   }
 };
 
@@ -213,6 +217,8 @@ Status NodeDisk::restore_node(BytesView value) {
   start_ = image.start;
   own_.earlier_disk_may_return = image.earlier_disk_may_return;
   own_.logged.gap = image.gap;
+  own_.logged.random = image.logged_random;
+  own_.loss = image.loss;
   standing_ = static_cast<Standing>(image.standing);
   work_.hlc.restore(image.hlc);
   for (const KnownPeer& known : image.known) {
@@ -231,6 +237,7 @@ Bytes NodeDisk::encode_node() const {
   NodeImage image;
   image.start = own_.logged.start;
   image.random = own_.random;
+  image.logged_random = own_.logged.random;
   image.standing = static_cast<uint8_t>(own_.logged.standing);
   image.hlc = work_.hlc.highest();
   for (const auto& [node, peer] : peers_.all())
@@ -238,6 +245,7 @@ Bytes NodeDisk::encode_node() const {
   image.placement = own_.logged.placement;
   image.earlier_disk_may_return = own_.earlier_disk_may_return;
   image.gap = own_.logged.gap;
+  image.loss = own_.loss;
   return encode_versioned(kNodeStateVersion, image);
 }
 
@@ -294,6 +302,7 @@ struct NodeDisk::Replay {
 
   Status apply(const StartRecord& r) const {
     disk.start_ = r.start;
+    disk.own_.logged.random = r.random;
     return disk.check_placement(r.placement);
   }
 
@@ -302,6 +311,7 @@ struct NodeDisk::Replay {
     if (r.earlier_disk != EarlierDisk::unsaid)
       disk.own_.earlier_disk_may_return = r.earlier_disk == EarlierDisk::may_return;
     if (r.has_gap) disk.own_.logged.gap = r.gap;
+    if (r.loss != WriteLoss::unsaid) disk.own_.loss = r.loss;
     disk.compatibility_.logged = std::max(disk.compatibility_.logged, r.forms);
     disk.compatibility_.agreed = std::max(disk.compatibility_.agreed, r.forms);
     return ok();

@@ -133,8 +133,16 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
     return reject(
         node_, work_, job.to, Errc::unavailable,
         "this node cannot know the time, because it hears too few clocks that agree; see `atoll status`");
-  reject(node_, work_, job.to, Errc::unavailable,
-         "the key's partition has no coordinator in this region now: too few of its replicas are up");
+  std::string waiting;
+  for (const NodeNumber replica : node_.replicas(job.partition))
+    if (replica == node_.self ? node_.own.standing != Standing::vote
+                              : node_.peers.up(replica) && !node_.peers.votes(replica))
+      waiting += (waiting.empty() ? "" : ", ") + node_.name_of(replica);
+  reject(
+      node_, work_, job.to, Errc::unavailable,
+      "the key's partition has no coordinator in this region now: too few of its replicas are up" +
+          (waiting.empty() ? ""
+                           : " and have a vote (running, but waiting: " + waiting + "); see `atoll status`"));
 }
 
 void ParkedRequests::expire() {

@@ -61,10 +61,11 @@ struct OwnStart {
   bool vouches = false;
   // This node's earlier disk may come back, so the node lets no version vector entries be merged (rule 39).
   bool earlier_disk_may_return = false;
-  HistoryGap gap;  // timestamps that this region may have issued on disks since lost
+  WriteLoss loss = WriteLoss::none;  // The log has this value too.
+  HistoryGap gap;                    // timestamps that this region may have issued on disks since lost
   // This node's incarnation number, node state, history gap and placement, as recorded in its log.
   struct Logged {
-    uint32_t start = 0;
+    uint32_t start = 0, random = 0;
     Standing standing = Standing::unsure;
     HistoryGap gap;
     topology::RegionPlacements placement;  // the placement of the node's data; empty if the log has none

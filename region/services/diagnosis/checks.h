@@ -46,6 +46,11 @@ Lines find_healing(const topology::Topology& file, const Reports& nodes);
 // fixed home are meant to stay out of the ring.
 Lines find_orders(const Reports& nodes, const std::set<std::string>& forwarders = {});
 
+// Names the regions that may have lost acknowledged writes, and the command that accepts the loss.
+Lines find_lost_writes(const Reports& nodes);
+// Names the nodes that run but cannot recover, what they wait for, and the way out.
+Lines find_stalled_recoveries(const Reports& nodes);
+
 // Names the nodes that run with different topology files or versions.
 Lines find_differing(const Reports& nodes);
 // Names the nodes that would found a new cluster after the loss of their disk.

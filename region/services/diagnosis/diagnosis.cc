@@ -59,6 +59,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   };
 
   // One row for each diagnosis, in the order in which `atoll status` prints them.
+  add(Severity::failure, find_stalled_recoveries(nodes));
+  add(Severity::failure, find_lost_writes(nodes));
   add(Severity::failure, find_refusing_nodes(nodes));
   add(Severity::failure, unserved.full_disks, "Give these disks more space, or delete keys.");
   add(Severity::failure, find_lasting_differences(nodes), kCheckDisks);

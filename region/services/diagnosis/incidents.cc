@@ -245,6 +245,19 @@ void add_details(const topology::Topology& topology, Incident& incident, Reports
       details.push_back(line);
 }
 
+const char* advice_on_quorum(const topology::Topology& topology, const Reports& nodes,
+                             const std::string& region) {
+  bool is_any_down = false, is_any_waiting = false;
+  for (const Json& node : nodes) {
+    if (node.value("region", "") != region) continue;
+    is_any_down |= node.contains("unreachable");
+    is_any_waiting |= node.value("standing", "vote") != "vote";
+  }
+  if (is_any_waiting && !is_any_down)
+    return "Keep the nodes running. Another finding says so if they need your help.";
+  return topology.is_stretched() ? kRestoreSites : kRestoreQuorum;
+}
+
 // Requests that fail matter more than their cause, so they come first.
 void add_unserved(const Unserved::OfRegion& unserved, const char* advice, std::vector<Incident>& incidents) {
   Lines lines;
@@ -286,7 +299,7 @@ std::vector<Finding> take_incidents(const topology::Topology& topology, Reports&
   for (Incident& incident : incidents) add_details(topology, incident, nodes);
   if (find_lone_site(survey) == nullptr)
     for (const Unserved::OfRegion& region : unserved.regions)
-      add_unserved(region, topology.is_stretched() ? kRestoreSites : kRestoreQuorum, incidents);
+      add_unserved(region, advice_on_quorum(topology, nodes, region.region), incidents);
   std::vector<Finding> findings;
   findings.reserve(incidents.size() + 1);
   for (Incident& incident : incidents) findings.push_back(std::move(incident.finding));

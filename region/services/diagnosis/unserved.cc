@@ -62,6 +62,21 @@ std::set<uint32_t> writable_while_moving(const topology::Region& region, const R
   return partitions;
 }
 
+// Tells the missing voters that are down from those that run.
+std::string remedy_for_voters(const topology::Region& region, std::set<std::string> down,
+                              const Reports& nodes) {
+  std::set<std::string> waiting;
+  for (const Json& node : nodes)
+    if ((node.contains("standing") || node.contains("votes")) && down.erase(node.value("node", "")) > 0)
+      waiting.insert(node.value("node", ""));
+  if (waiting.empty())
+    return "start " + joined(down) +
+           (region.stretched ? ", or repair the network"
+                             : ", or lower w (`atoll topology apply` with --dead)");
+  return (down.empty() ? "" : "start " + joined(down) + "; ") + joined(waiting) +
+         (waiting.size() == 1 ? " runs, but does" : " run, but do") + " not vote yet";
+}
+
 // Names the partitions that have too few replicas for writes. Reads may still work and hide the outage.
 std::string find_unwritable(const topology::Topology& topology, const topology::Region& region,
                             const std::map<std::string, Answer>& answers, const Reports& nodes) {
@@ -83,9 +98,8 @@ std::string find_unwritable(const topology::Topology& topology, const topology::
   }
   if (count == 0) return {};
   return region.name + ": " + std::to_string(count) + " of " + std::to_string(topology.placement.partitions) +
-         " partitions take no writes, which need w = " + std::to_string(region.w) + " replicas: start " +
-         joined(missing) +
-         (region.stretched ? ", or repair the network" : ", or lower w (`atoll topology apply` with --dead)");
+         " partitions take no writes, which need w = " + std::to_string(region.w) +
+         " replicas: " + remedy_for_voters(region, missing, nodes);
 }
 
 std::string find_full_disks(const topology::Topology& topology, const topology::Region& region,

@@ -52,6 +52,7 @@ Cause cause_of_region(region::MessageType type) {
       return Cause::forward;
     case Type::relay:
       return Cause::relay;
+    case Type::witnessed:
     case Type::hearing:
     case Type::configuration:
       return Cause::beat;

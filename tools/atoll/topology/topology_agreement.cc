@@ -73,6 +73,38 @@ Votes ask_for_votes(const KnownCluster& present, std::vector<NodeNumber> nodes, 
   return out;
 }
 
+// A recovering node may have forgotten an earlier vote. Its vote counts only beside those of all surviving
+// nodes of its region, because any of them may be the last to know an agreed revision (rule 103).
+std::set<NodeNumber> without_unsure_votes(const std::set<NodeNumber>& given, const Topology& file,
+                                          const Statuses& statuses) {
+  std::set<NodeNumber> counted = given;
+  std::erase_if(counted, [&](NodeNumber node) {
+    const auto& status = statuses.at(node);
+    if (status.value("standing", "") == "vote") return false;
+    const auto peers = status.value("peers", nlohmann::ordered_json::object());
+    const auto is_missed = [&](NodeNumber other) {
+      const auto peer = peers.find(file.find(other)->name);
+      return !given.contains(other) && peer != peers.end() && peer->value("up", false);
+    };
+    return !status.value("awaited_nodes", nlohmann::ordered_json()).empty() ||
+           std::ranges::any_of(file.region(file.find(node)->region).nodes, is_missed);
+  });
+  return counted;
+}
+
+std::string too_few_votes(const std::string& missing, const Statuses& statuses) {
+  std::vector<std::string> waiting;
+  for (const auto& [node, status] : statuses)
+    if (status.value("standing", "vote") != "vote") waiting.push_back(status.value("node", ""));
+  if (waiting.empty())
+    return "too few nodes answer to agree on a topology file (" + missing +
+           "): nothing was handed over; start more of them, and apply again";
+  return "too few nodes can vote on a topology file (" + missing +
+         "): nothing was handed over. These nodes run, but are "
+         "starting or recovering: " +
+         joined(waiting) + ". `atoll status` says what they wait for";
+}
+
 // ---- Older versions agree on a revision by writing it to a key.
 
 enum class Written : uint8_t { yes, other, not_now };
@@ -145,13 +177,18 @@ Status agree_on(const KnownCluster& known, const Revision& now, const Revision& 
   }
   std::vector<NodeNumber> nodes;  // Silent nodes are left out, because each would cost a timeout.
   for (const auto& [node, status] : statuses) nodes.push_back(node);
+  const bool asks_recovering = !dead.empty() && std::ranges::any_of(statuses, [](const auto& one) {
+    return one.second.value("awaits_regions", false);
+  });
   uint64_t highest = 0;
   std::string missing, older;
   for (const Instant end = monotonic_now() + kAgreeWithin; monotonic_now() < end; pause(entropy)) {
-    FileBallot ballot{next.number, ((highest >> kRoundShift) + 1) << kRoundShift | entropy(), {}};
+    FileBallot ballot{
+        next.number, ((highest >> kRoundShift) + 1) << kRoundShift | entropy(), {}, asks_recovering};
     for (const bool accept : {false, true}) {
       if (accept) ballot.file = bytes;
-      const Votes votes = ask_for_votes(known.with(now.file), nodes, ballot);
+      Votes votes = ask_for_votes(known.with(now.file), nodes, ballot);
+      if (asks_recovering) votes.given = without_unsure_votes(votes.given, now.file, statuses);
       if (!votes.forbidden.empty()) return {Errc::forbidden, votes.forbidden};
       highest = std::max(highest, votes.highest);
       if (votes.known >= next.number) return {Errc::refused, another_file(next.number)};
@@ -171,8 +208,7 @@ Status agree_on(const KnownCluster& known, const Revision& now, const Revision& 
             "the region takes no writes now, and " + older +
                 " cannot agree on a topology file without them: nothing was handed over. Upgrade these "
                 "nodes, and apply again"};
-  return {Errc::unavailable, "too few nodes answer to agree on a topology file (" + missing +
-                                 "): nothing was handed over; start more of them, and apply again"};
+  return {Errc::unavailable, too_few_votes(missing, statuses)};
 }
 
 std::optional<Revision> find_begun(const KnownCluster& known, const Revision& now,

@@ -239,6 +239,7 @@ class Applying {
     if (Status ready = check_needs(*next); !ready) return ready;
     const Topology before = now_.file;
     if (Status agreed = agree(*next); !agreed) return agreed;
+    if (!dead_.regions.empty()) accept_losses();
     for (const topology::Region& region : now_.file.regions)
       for (const topology::Node* node : topology::nodes_moved(before, now_.file, region.id)) {
         const bool has_new_key = before.find(node->number)->public_key != node->public_key;
@@ -247,6 +248,14 @@ class Applying {
             " and start it with this file where it is to be");
       }
     return ok();
+  }
+
+  void accept_losses() {
+    for (const std::string& name : find_held_by_loss(now_, members().statuses())) {
+      const auto accepted = members().order(name, region::Op::forget_disk);
+      say(accepted ? name + " recovers without the writes that only lost disks held"
+                   : "warning: " + accepted.error().message + "; `atoll status` says how to go on");
+    }
   }
 
   // Continues with the file that the nodes already use. A new rate or new dead nodes need a new revision.

@@ -139,6 +139,10 @@ Plan make_plan(const KnownCluster& known, const Revision& now, bool answered, co
   for (const RegionId id : dead->regions)
     plan.change.done.push_back("gives up region " + now.file.region(id).name);
   add_region_changes(known, now, *next, statuses, plan);
+  if (!dead->regions.empty())
+    for (const std::string& name : find_held_by_loss(*next, statuses))
+      plan.risks.push_back(
+          name + " has lost its disk: writes of any age that no remaining disk holds are given up too");
   if (plan.answered && !plan.change.done.empty()) {
     plan.needs = find_region_needs(now, *next, statuses);
     for (std::string& need : find_needs(now, to, statuses, *dead)) plan.needs.push_back(std::move(need));

@@ -155,6 +155,15 @@ std::vector<std::string> find_region_needs(const Revision& now, const Revision& 
   return needs;
 }
 
+std::vector<std::string> find_held_by_loss(const Revision& next, const Statuses& statuses) {
+  std::vector<std::string> names;
+  if (present_regions(next.file).size() > 1) return names;
+  for (const auto& [node, status] : statuses)
+    if (status.value("lost_writes", false) && status.value("standing", "") != "vote")
+      names.push_back(status.value("node", ""));
+  return names;
+}
+
 region::RegionReports ask_reports(const KnownCluster& known, const Revision& now) {
   region::Request request;
   request.op = region::Op::file;

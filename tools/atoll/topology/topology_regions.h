@@ -25,6 +25,11 @@ Result<Dead> find_dead(const KnownCluster& known, const topology::Revision& now,
 std::vector<std::string> find_region_needs(const topology::Revision& now, const topology::Revision& next,
                                            const Statuses& statuses);
 
+// Returns the recovering nodes that will serve under `next` only after an operator has accepted a loss.
+// Giving up the other regions accepts that loss, because the change cannot end until those nodes serve (rule
+// 103).
+std::vector<std::string> find_held_by_loss(const topology::Revision& next, const Statuses& statuses);
+
 region::RegionReports ask_reports(const KnownCluster& known, const topology::Revision& now);
 
 // Says which step a region is at, in a sentence without a period.
