@@ -28,6 +28,10 @@ test('cluster clocks', python, args: [files('clocks_test.py')], env: cluster_env
   depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'cluster', timeout: 600)
 full_size_environment = cluster_environment
 full_size_environment.set('ATOLL_CLUSTER_LONG', '1')
+test('cluster disasters', python, args: [files('disasters_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'cluster', timeout: 900)
+test('cluster disasters, all combinations', python, args: [files('disasters_test.py')], env: full_size_environment,
+  depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'long', timeout: 3600)
 # The longest tests start first.
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
