@@ -79,6 +79,8 @@ class PeerEcho final : public region::MessageHandler {
   void on(const region::Leaf& m) override { add(m); }
   void on(const region::Configuration& m) override { add(m); }
   void on(const region::Witnessed& m) override { add(m); }
+  void on(const region::AskClock& m) override { add(m); }
+  void on(const region::ClockAnswer& m) override { add(m); }
   void on(const region::Hearing& m) override { add(m); }
   void on(const region::Revised& m) override { add(m); }
 

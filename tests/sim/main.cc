@@ -5,7 +5,9 @@
 #include <iostream>
 
 #include "tests/command_line.h"
+#include "tests/sim/clock_runs.h"
 #include "tests/sim/commit_runs.h"
+#include "tests/sim/disaster_runs.h"
 #include "tests/sim/failover_runs.h"
 #include "tests/sim/report.h"
 #include "tests/sim/shrink.h"
@@ -105,6 +107,9 @@ int repeat_failover(const Call& call, Seeds seeds) {
   if (call.failover.starts_with("wait: ")) std::tie(names, run_named) = std::pair(&wait_runs, &run_wait);
   if (call.failover.starts_with("commit: "))
     std::tie(names, run_named) = std::pair(&commit_runs, &run_commit);
+  if (call.failover.starts_with("clocks: ")) std::tie(names, run_named) = std::pair(&clock_runs, &run_clocks);
+  if (call.failover.starts_with("disaster: "))
+    std::tie(names, run_named) = std::pair(&disaster_runs, &run_disaster);
   const std::string name = run_named == run_failover ? "failover: " + call.failover : call.failover;
   if (std::ranges::count(names(), name) == 0) {
     std::cerr << "atoll-sim: found --failover " << call.failover

@@ -52,6 +52,8 @@ Cause cause_of_region(region::MessageType type) {
       return Cause::forward;
     case Type::relay:
       return Cause::relay;
+    case Type::ask_clock:
+    case Type::clock_answer:
     case Type::witnessed:
     case Type::hearing:
     case Type::configuration:
