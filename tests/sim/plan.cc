@@ -540,7 +540,8 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   // Two seeds of three have no old clients.
   plan.old_clients_percent =
       scenario.old_clients_percent.value_or(seed % 3 == 0 ? 25 * (1 + seed / 6 % 4) : 0);
-  plan.world.guards_plain_sets = seed % 2 == 0;
+  if (plan.world.stretched) plan.old_clients_percent = 0;
+  plan.world.guards_plain_sets = seed % 2 == 0 || plan.world.stretched;
   plan.lasting_regions = plan.world.regions - plan.world.spare_regions;
   plan.forgets_disks = dice.chance(1, 2) || scenario.fast_folds;
   plan.scripts_in_transactions = dice.chance(1, 2);

@@ -63,6 +63,7 @@ class Runner {
   RunResult run() {
     const auto judge_joins = plan_.world.has_joins ? begin_join_story(world_, plan_, faults_) : nullptr;
     const auto judge_users = plan_.changes_users ? begin_user_story(world_, plan_, faults_) : nullptr;
+    if (plan_.world.stretched) world_.use_current_clients();
     world_.start_all();
     compare_later();
     forget_disks_later();

@@ -22,8 +22,9 @@ Bytes name_of_client(BytesView connection, uint64_t correlation) {
 
 void World::request(uint32_t i, region::Request&& request, OnResponse&& done, BytesView connection) {
   const uint64_t correlation = ++next_correlation_;
-  if (guards_writes_ && !request.id && region::should_guard(request, region::Guarding::all_but_plain_sets))
-    request.by_user = true;
+  // A stretched cluster refuses unguarded writes.
+  const auto guarding = options_.stretched ? region::Guarding::all : region::Guarding::all_but_plain_sets;
+  if (guards_writes_ && !request.id && region::should_guard(request, guarding)) request.by_user = true;
   if (options_.clones && running(clone_of(i)) && (correlation % 2 == 0 || !running(i))) i = clone_of(i);
   if (!running(i)) {
     at(now_ + options_.network.local_delay, [done = std::move(done)] { done(nullptr); });
