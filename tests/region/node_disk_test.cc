@@ -33,7 +33,6 @@ struct Process {
   void sync() { node.work.out.open_gates(store.poll().durable); }
   void join() {
     REQUIRE(parts.disk.recover());
-    node.peers.time().refresh(node.now, {});
     parts.memory.tick();
     sync();
     REQUIRE_FALSE(node.own.joining);

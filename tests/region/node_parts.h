@@ -2,6 +2,7 @@
 // The parts of a node that work with one another, put together as region::Node does it, for tests of one of
 // them.
 
+#include "region/core/clocks/clock_probes.h"
 #include "region/core/inbox.h"
 #include "region/core/repair/node_disk.h"
 #include "region/core/state/node_state.h"
@@ -63,10 +64,11 @@ struct NodeParts {
                           [this](const topology::Revision& next) { return moves.adopt(next); }};
   region::ClusterReports reports{node, node.work};
   region::Folding folding{node, node.work, held, hints.store()};
+  region::ClockProbes clocks{node, node.work, node.peers.time()};
   region::Inbox inbox{node,
                       node.work,
                       {reports, held, coordinators, moves, exchanges, hints, folding, memory, router,
-                       versions, fitness, upkeep, lookups, waiters, slots, hot, steward, [] {}}};
+                       versions, fitness, upkeep, lookups, waiters, slots, hot, steward, clocks, [] {}}};
 };
 
 }  // namespace atolldb::testing

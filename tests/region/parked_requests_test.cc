@@ -128,7 +128,6 @@ TEST_CASE("parked requests: their deadline passes, they are rejected and told wh
                                   {Placed::no_room, "checkpoints do not keep up"},
                                   {Placed::answers, "large replies"}}) {
     Parked at;
-    at.node.peers.time().refresh(at.node.now, {});
     at.parked.add(at.job(1), why);
     const Duration most = why == Placed::answers ? Duration::millis(700) : Duration::seconds(5);
     at.pass(most - Duration::millis(1));

@@ -46,6 +46,7 @@ TEST_CASE("time: all wall clocks are right, nothing else moves the time (rule 67
   }
   CHECK(at.time.data_ms(at.now) == at.now.wall_ms);
   CHECK(at.time.lead == crdt::Lead{});
+  at.refresh();
   CHECK(at.time.clock_ahead_ms == 0);
 }
 

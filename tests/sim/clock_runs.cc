@@ -365,6 +365,40 @@ void session_from_fast_region(uint64_t seed) {
   }
 }
 
+// The clock of one of two regions is set back while the other region is down. A reboot corrects that clock.
+void reboot_corrects_slow_region(uint64_t seed) {
+  ClockStage stage(seed, 2, 1, AfterReboot::asks_region);
+  stage.world.kill(0, true);
+  stage.set_clock(1, -2);
+  stage.world.run_for(Duration::seconds(15));
+  stage.world.kill(1, true);
+  stage.set_clock(1, 0);
+  for (const uint32_t machine : {0U, 1U}) stage.world.start(machine);
+  stage.settle();
+  for (const uint32_t machine : {0U, 1U}) stage.expect_session(machine);
+}
+
+// Both regions reboot. The disk of the first refutes its slow clock, and the clock of the second is fast.
+void slow_and_fast_region(uint64_t seed) {
+  ClockStage stage(seed, 2, 1, AfterReboot::asks_region);
+  for (const uint32_t machine : {0U, 1U}) stage.set_clock(machine, machine == 0 ? -1 : 2);
+  stage.restart({0, 1}, true);
+  stage.set_all_clocks(0);
+  stage.expect_session(0);
+}
+
+// Two nodes reboot, one of them with a slow clock. The third clock decides while a lock is held.
+void third_clock_decides(uint64_t seed) {
+  ClockStage stage(seed, 1, 3, AfterReboot::asks_region);
+  for (const uint32_t machine : {0U, 1U, 2U}) stage.world.kill(machine, true);
+  stage.world.clock(0).set_wall_offset(-8'000);
+  stage.world.run_for(Duration::seconds(9));
+  for (const uint32_t machine : {0U, 1U}) stage.world.start(machine);
+  stage.world.run_for(Duration::seconds(8));
+  stage.expect_lock_lasts(0, [&] { stage.world.start(2); });
+  stage.expect_session(2);
+}
+
 struct ClockRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -383,6 +417,9 @@ constexpr std::array kClockRuns{
     ClockRun{"clocks: far jumps", far_clocks_jump},
     ClockRun{"clocks: congestion", congested_links},
     ClockRun{"clocks: survivor", survivor_reboots},
+    ClockRun{"clocks: corrected by reboot", reboot_corrects_slow_region},
+    ClockRun{"clocks: slow and fast", slow_and_fast_region},
+    ClockRun{"clocks: third decides", third_clock_decides},
     ClockRun{"clocks: missed jump", missed_jump},
     ClockRun{"clocks: moving session", session_from_fast_region},
 };

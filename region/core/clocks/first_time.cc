@@ -31,8 +31,8 @@ const ClockReading& find_latest_lead(const ClockSurvey& survey) {
   const ClockReading* latest = &survey.own();
   if (canary("outdated_lead_resumed")) return *latest;
   for (const ClockReading& one : survey.readings) {
-    const bool is_safe =
-        one.is_local || one.decision.is_shared || one.decision.lead.ms < latest->decision.lead.ms;
+    const bool is_safe = one.is_local || (one.decision.is_confirmed && one.decision.is_shared) ||
+                         one.decision.lead.ms < latest->decision.lead.ms;
     if (is_safe && one.data_ms > latest->data_ms) latest = &one;
   }
   return *latest;
@@ -77,9 +77,26 @@ int64_t guess_agreed_time(const ClockSurvey& survey, int64_t earliest) {
   std::vector<int64_t> times;
   for (const RegionId region : regions)
     for (const int64_t time : times_of_region(survey, region)) times.push_back(time);
+  const int64_t latest_local = std::ranges::max(times_of_region(survey, survey.own().region));
+  if (!canary("far_clock_replaces_refuted"))
+    std::erase_if(times, [&](int64_t time) { return time > latest_local; });
   std::ranges::sort(times);
   const auto plausible = std::ranges::lower_bound(times, earliest - AgreedTime::kAgreeMs);
   return plausible == times.end() || canary("latest_clock_guessed") ? times.back() : *plausible;
+}
+
+// If the region's clocks only roughly agree, a further clock may side with the latest of them. Returns the
+// lead that such a step would use up, so that it shortens no new TTL.
+uint64_t undecided_ms(const ClockSurvey& survey, int64_t agreed) {
+  if (2 * count_support(survey, survey.own().region, agreed, AgreedTime::kAgreeMs) >
+          survey.local_readings() ||
+      survey.local_readings() == survey.local_nodes || canary("third_clock_shortens_ttl"))
+    return 0;
+  int64_t latest = agreed;
+  for (const ClockReading& one : survey.readings)
+    if (one.is_local && !one.clock.shows(agreed) && one.clock.shows(agreed, kRoughlyAgreeMs))
+      latest = std::max(latest, one.clock.middle());
+  return static_cast<uint64_t>(latest - agreed);
 }
 
 FirstTime guess_time(const ClockSurvey& survey, Now now, uint64_t reached_ms) {
@@ -90,9 +107,13 @@ FirstTime guess_time(const ClockSurvey& survey, Now now, uint64_t reached_ms) {
   out.agreed = survey.refine(guess_agreed_time(survey, earliest));
   const bool has_regained_date =
       lead.ms > kOutageMaxMs && time_at(out.agreed + kShortOutageMs, now) >= logged.data_ms;
-  if (has_regained_date || canary("outage_uses_lead")) lead = {};
+  // An unconfirmed lead may come from slow clocks that the reboot has corrected.
+  const bool is_unconfirmed = !logged.decision.is_confirmed && !canary("guessed_lead_resumed");
+  if (has_regained_date || is_unconfirmed || canary("outage_uses_lead")) lead = {};
   out.decision.is_confirmed = survey.votes_for(out.agreed).of_cluster;
   if (out.decision.is_confirmed) return out;
+  if (const uint64_t ms = undecided_ms(survey, out.agreed); ms > 0)
+    lead = {lead.at(time_at(out.agreed, now)) + ms};
   out.is_doubtful = reached_ms > 0 && std::abs(out.agreed - earliest) > kShortOutageMs;
   const auto in_cluster =
       static_cast<size_t>(std::ranges::count_if(survey.readings, [&](const ClockReading& one) {

@@ -31,6 +31,21 @@ bool do_clocks_roughly_show(const ClockSurvey& survey, int64_t time, bool only_l
     return (only_local && !one.is_local) || one.clock.shows(time, kRoughlyAgreeMs);
   });
 }
+
+// Returns the time with which clocks are compared: the confirmed time if there is exactly one, or else the
+// median.
+TimeBounds reference_time(const ClockSurvey& survey) {
+  const auto is_confirmed = [](const ClockReading& one) { return one.has_time && one.decision.is_confirmed; };
+  const auto first = std::ranges::find_if(survey.readings, is_confirmed);
+  if (first != survey.readings.end() && std::ranges::all_of(survey.readings, [&](const ClockReading& one) {
+        return !is_confirmed(one) || one.agreed.shows(first->agreed.middle());
+      }))
+    return first->agreed;
+  std::vector<TimeBounds> clocks;
+  clocks.reserve(survey.readings.size());
+  for (const ClockReading& one : survey.readings) clocks.push_back(one.clock);
+  return median_of(std::move(clocks));
+}
 }  // namespace
 
 void TimeKeeper::refresh(Now now, const ClockSurvey& survey, const Situation& situation) {
@@ -130,9 +145,11 @@ void TimeKeeper::follow_clocks(const ClockSurvey& survey) {
                                     !canary("guess_ignores_correction");
     if (decision_.is_confirmed ? is_unanimous_half : is_corrected_guess) without_majority = time;
   }
-  if (without_majority)
-    step_to(survey.refine(*without_majority),
-            !decision_.is_confirmed && survey.is_unopposed(*without_majority));
+  if (!without_majority) return;
+  const int64_t before = agreed_;
+  step_to(survey.refine(*without_majority),
+          !decision_.is_confirmed && survey.is_unopposed(*without_majority));
+  if (agreed_ < before) decision_.is_confirmed = false;  // No other region may take over this lead.
 }
 
 // A step back adds to the lead, and a step forward uses the lead up before the data time skips ahead.
@@ -156,14 +173,14 @@ void TimeKeeper::set_data(int64_t to) {
   set_lead({to - agreed_ > AgreedTime::kAgreeMs ? static_cast<uint64_t>(to - agreed_) : 0});
 }
 
-// If all running nodes of the region have timestamps in the future, no further key expires when the data time
-// goes on from there.
+// If all running nodes of the region have timestamps far in the future, the next write of each partition
+// would stop its time there. The data time therefore goes on from there.
 void TimeKeeper::follow_stamps(const ClockSurvey& survey) {
   uint64_t lowest_ms = UINT64_MAX;
   for (const ClockReading& one : survey.readings)
     if (one.is_local) lowest_ms = std::min(lowest_ms, one.stamp_ms);
   const int64_t lowest = offset_of(lowest_ms, now_);
-  if (lowest <= data() + 2 * AgreedTime::kAgreeMs || !situation_.may_lead ||
+  if (lowest <= data() + int64_t{crdt::HybridClock::kDriftMaxMs} || !situation_.may_lead ||
       2 * survey.local_readings() <= survey.local_nodes)
     return;
   decision_.is_shared = false;
@@ -201,7 +218,9 @@ bool TimeKeeper::repair(Now now, const ClockSurvey& survey, uint64_t from_ms) {
   const int64_t own = survey.own().clock.middle(), from = offset_of(from_ms, now);
   const bool is_ahead = has_time_ && (published_.apart_ms > 0 || from > data() + AgreedTime::kAgreeMs);
   if (!survey.votes_for(agreed_).of_cluster) {
-    if (!do_clocks_roughly_show(survey, own) && !survey.votes_for(own).of_cluster) return false;
+    const bool is_best_guess = !has_time_ && times_agree(agreed_, own);
+    if (!is_best_guess && !do_clocks_roughly_show(survey, own) && !survey.votes_for(own).of_cluster)
+      return false;
     if (!has_time_) agreed_ = own;
     if (!times_agree(agreed_, own)) step_to(own, true);
   }
@@ -209,7 +228,7 @@ bool TimeKeeper::repair(Now now, const ClockSurvey& survey, uint64_t from_ms) {
     set_data(std::max(from, data()));
     imposed_until_ = now.monotonic + kDecisionNotice;
   }
-  has_time_ = decision_.is_confirmed = true;
+  if (std::exchange(has_time_, true)) decision_.is_confirmed = true;
   publish(survey);
   return true;
 }
@@ -228,16 +247,7 @@ void TimeKeeper::publish(const ClockSurvey& survey) {
     out.join_delay = {};
   }
   out.is_confirmed = decision_.is_confirmed;
-  TimeBounds reference{agreed_, agreed_};
-  const auto has_other_time = [this](const ClockReading& one) {
-    return one.has_time && one.decision.is_confirmed && !one.agreed.shows(agreed_);
-  };
-  if (!decision_.is_confirmed || std::ranges::any_of(survey.readings, has_other_time)) {
-    std::vector<TimeBounds> clocks;
-    clocks.reserve(survey.readings.size());
-    for (const ClockReading& one : survey.readings) clocks.push_back(one.clock);
-    reference = median_of(std::move(clocks));
-  }
+  const TimeBounds reference = has_time_ ? reference_time(survey) : TimeBounds{agreed_, agreed_};
   out.clock_ahead_ms = own - reference.nearest(own);
   out.has_majority = survey.votes_for(reference.middle()).of_cluster;
   out.is_disputed = !out.has_majority && !do_clocks_roughly_show(survey, agreed_);

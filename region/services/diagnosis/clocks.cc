@@ -1,6 +1,8 @@
 // Reports the faults of clocks that the nodes cannot settle by themselves (rule 67).
 
 #include <algorithm>
+#include <cstdlib>
+#include <utility>
 
 #include "region/services/diagnosis/checks.h"
 
@@ -11,7 +13,8 @@ Lines find_stalled_expiry(const Reports& nodes) {
   const auto stall_ms = [](const Json& node) { return node.value("expiry_stalled_ms", uint64_t{0}); };
   const auto worst = std::ranges::max_element(nodes, {}, stall_ms);
   if (worst == nodes.end() || stall_ms(*worst) == 0) return {};
-  const std::string name = worst->value("node", ""), span = std::to_string(stall_ms(*worst) / 1000) + " s";
+  const std::string name = worst->value("node", ""),
+                    span = std::to_string((stall_ms(*worst) + 500) / 1000) + " s";
   const std::string command = "`atoll node repair-time " + name + "`";
   const std::string price =
       "  The command shortens the TTLs that are still running, in all regions, by " + span + ".";
@@ -23,7 +26,7 @@ Lines find_stalled_expiry(const Reports& nodes) {
                             " ahead of another region's, so that region's keys expire early at " + name;
   const auto shrinks_ms = worst->value("time_shrinks_ms", uint64_t{0});
   if (shrinks_ms == 0)
-    return {apart, "  Correct the clocks. The times of the regions then meet without a command."};
+    return {apart, "  Correct the clocks, and finish any upgrade. The times then meet without a command."};
   return {apart,
           "  The times will meet in " + std::to_string(shrinks_ms / 1000) + " s: wait that long, or run " +
               command + ".",
@@ -31,14 +34,17 @@ Lines find_stalled_expiry(const Reports& nodes) {
 }
 
 Lines find_disputed_time(const Reports& nodes) {
-  for (const Json& node : nodes)
-    if (const std::string name = node.value("node", ""); node.value("time_awaited", false))
-      return {name +
-                  " serves nothing until more clocks agree, because a wrong clock would expire "
-                  "keys",
-              "  Correct the clocks, and start or reconnect the other nodes.",
-              "  If those nodes stay away, run `atoll node repair-time " + name +
-                  "` to declare its clock right."};
+  // The advice names the waiting node whose clock shows the safest time.
+  const auto safest = std::ranges::min_element(nodes, {}, [](const Json& node) {
+    return std::pair(!node.value("time_awaited", false), std::abs(node.value("clock_ahead_ms", int64_t{0})));
+  });
+  if (safest != nodes.end() && safest->value("time_awaited", false)) {
+    const std::string name = safest->value("node", "");
+    return {
+        name + " serves nothing until more clocks agree, because a wrong clock would expire keys",
+        "  Correct the clocks, and start or reconnect the other nodes.",
+        "  If those nodes stay away, run `atoll node repair-time " + name + "` to declare its clock right."};
+  }
   const auto first =
       std::ranges::find_if(nodes, [](const Json& node) { return node.value("time_disputed", false); });
   if (first == nodes.end()) return {};
@@ -47,7 +53,8 @@ Lines find_disputed_time(const Reports& nodes) {
               (first->value("time_confirmed", false) ? "counts on from the last agreed time"
                                                      : "has guessed the time, so TTLs may be wrong"),
           "  Correct the clocks, and start the nodes that are down.",
-          "  If this finding remains, run `atoll node repair-time " + name + "` to declare its clock right."};
+          "  If this finding remains, run `atoll node repair-time " + name + "` to declare its clock right.",
+          "  If that clock is ahead, the command shortens the running TTLs in all regions."};
 }
 
 }  // namespace atolldb::diagnosis

@@ -86,6 +86,22 @@ std::string find_closed_cluster_ports(const Reports& nodes) {
   return names;
 }
 
+bool is_clock_off(const Json& node) {
+  return std::abs(node.value("clock_ahead_ms", int64_t{0})) >= kClockOffMs;
+}
+
+// Without a majority, either side may be right, so the line names both.
+std::string describe_clock(const Json& node, const Reports& nodes) {
+  const auto ahead_ms = node.value("clock_ahead_ms", int64_t{0});
+  const std::string difference = node.value("node", "") + " is " +
+                                 std::to_string((std::abs(ahead_ms) + 500) / 1000) + " s " +
+                                 (ahead_ms > 0 ? "ahead of" : "behind") + " the others";
+  if (node.value("clock_majority", true)) return "the clock of " + difference + "'";
+  const auto other = std::ranges::find_if(
+      nodes, [](const Json& one) { return one.contains("clock_ahead_ms") && !is_clock_off(one); });
+  return "clocks disagree, and either side may be right: " + difference +
+         (other == nodes.end() ? "" : ", such as " + other->value("node", ""));
+}
 }  // namespace
 
 Lines find_lasting_differences(const Reports& nodes) {
@@ -140,13 +156,7 @@ Lines find_remarks(const Reports& nodes) {
     if (const auto expired = node.value("expired_waiting", uint64_t{0}); expired >= kExpiredMany)
       lines.push_back(name + " has " + (expired >= kExpiredCountedMax ? "more than " : "") +
                       std::to_string(expired) + " expired keys to remove; reads do not find them");
-    const auto ahead = node.value("clock_ahead_ms", int64_t{0});
-    if (std::abs(ahead) >= kClockOffMs)
-      lines.push_back("the clock of " + name + " is " + std::to_string((std::abs(ahead) + 500) / 1000) +
-                      " s " + (ahead > 0 ? "ahead of" : "behind") + " the others'" +
-                      (node.value("clock_majority", true)
-                           ? ""
-                           : ", but no majority of clocks shows which time is right"));
+    if (is_clock_off(node)) lines.push_back(describe_clock(node, nodes));
   }
   return lines;
 }
