@@ -264,7 +264,11 @@ Placed Router::place(Job& job) {
   if (job.to.weak && (!job.request.forwarded || job.to.nobody_else))
     if (Coordinator* candidate = coordinators_.stand_alone(job.partition)) return place_here(job, *candidate);
   if (job.request.forwarded) {
-    reject(node_, work_, job.to, Errc::unavailable, "this node does not coordinate the key's partition",
+    reject(node_, work_, job.to, Errc::unavailable,
+           node_.own.standing == Standing::vote
+               ? "this node does not coordinate the key's partition"
+               : "the key's replica " + node_.name_of(node_.self) +
+                     " is running, but waiting for its vote; see `atoll status`",
            known_.likely(job.partition).value_or(NodeNumber{}));
     return Placed::yes;
   }

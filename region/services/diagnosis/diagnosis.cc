@@ -62,7 +62,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::failure, find_stalled_recoveries(nodes));
   add(Severity::failure, find_lost_writes(nodes));
   add(Severity::failure, find_refusing_nodes(nodes));
-  add(Severity::failure, unserved.full_disks, "Give these disks more space, or delete keys.");
+  add(Severity::failure, unserved.full_disks);
   add(Severity::failure, find_lasting_differences(nodes), kCheckDisks);
   add(Severity::failure, find_stalled_expiry(nodes));
   add(Severity::failure, find_disputed_time(nodes));

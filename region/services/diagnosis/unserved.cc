@@ -104,14 +104,22 @@ std::string find_unwritable(const topology::Topology& topology, const topology::
 
 std::string find_full_disks(const topology::Topology& topology, const topology::Region& region,
                             const topology::Ring& ring, const Reports& nodes) {
-  std::set<std::string> full;
-  for (const Json& node : nodes)
+  std::set<std::string> full, down;
+  for (const Json& node : nodes) {
+    if (node.contains("unreachable") && !node.contains("forbidden") && !node.contains("votes"))
+      down.insert(node.value("node", ""));
     if (node.value("disk_full", false) && node.value("region", "") == region.name)
       full.insert(node.value("node", ""));
+  }
+  const auto runs = [&](NodeNumber node) { return !down.contains(topology.find(node)->name); };
   const auto has_room = [&](NodeNumber node) { return !full.contains(topology.find(node)->name); };
-  for (uint32_t p = 0; p < topology.placement.partitions && !full.empty(); ++p)
-    if (std::ranges::count_if(ring.replicas(PartitionId{static_cast<uint16_t>(p)}), has_room) < region.w)
-      return region.name + ": writes are refused, because these nodes have full disks: " + joined(full);
+  for (uint32_t p = 0; p < topology.placement.partitions && !full.empty(); ++p) {
+    const auto replicas = ring.replicas(PartitionId{static_cast<uint16_t>(p)});
+    const auto writes = [&](NodeNumber node) { return runs(node) && has_room(node); };
+    if (std::ranges::count_if(replicas, writes) < region.w && !std::ranges::all_of(replicas, has_room))
+      return region.name + ": writes are refused, because these nodes have full disks: " + joined(full) +
+             ". Give these disks more space, or delete keys.";
+  }
   return {};
 }
 
