@@ -284,6 +284,7 @@ class Applying {
     std::vector<std::string> needs;
     for (const Instant end = monotonic_now() + kReadyWithin; monotonic_now() < end; sleep_for(kLookEvery)) {
       const Statuses statuses = ask_old_and_new(known_, now_, next.file, dead_.regions);
+      for (const auto& [node, status] : statuses) has_lost_copies_ |= status.value("awaits_regions", false);
       needs = find_region_needs(now_, next, statuses);
       for (std::string& need : find_needs(now_, next.ring_file(), statuses, dead_))
         needs.push_back(std::move(need));
@@ -361,7 +362,9 @@ class Applying {
         if (Status same = look_again(); !same) return same;
         continue;
       }
-      if (const auto next = steps.note(now_, reports)) {
+      if (auto next = steps.note(now_, reports)) {
+        for (topology::RegionState& state : next->regions)
+          if (has_lost_copies_ && std::ranges::count(dead_.regions, state.region) > 0) state.safe_ms = 0;
         progress_.show(steps.all(), steps.all(), steps.subject());
         if (Status taken = take_step(*next); !taken) return taken;
         for (const auto& [node, rounds] : steps.silent_rounds())
@@ -464,6 +467,8 @@ class Applying {
   Dead dead_;
   Revision now_;
   Arrivals arrivals_;
+  // Disks that had confirmed a dead region's writes are gone, so no time can be called safe.
+  bool has_lost_copies_ = false;
   bool has_edited_ = false;  // The nodes have agreed on a revision with the edit.
 };
 

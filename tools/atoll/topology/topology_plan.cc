@@ -98,6 +98,11 @@ void add_region_changes(const KnownCluster& known, const Revision& now, const Re
       plan.change.done.push_back("region " + region.name + ": its nodes fetch about " +
                                  megabytes(plan.bytes) +
                                  " from the other regions, and refuse clients until they have caught up");
+    } else if (state.given_up && std::ranges::any_of(statuses, [](const auto& one) {
+                 return one.second.value("awaits_regions", false);
+               })) {
+      plan.risks.push_back("region " + region.name +
+                           " is given up: its writes of any age are lost unless a remaining disk holds them");
     } else if (state.given_up) {
       plan.risks.push_back(
           describe_loss(region.name, region::shipped_until_ms(ask_reports(known, now), state.region)));
