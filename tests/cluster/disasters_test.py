@@ -50,7 +50,7 @@ class Disaster(Site):
             for name in self.processes:
                 self.shift(name, 0)
         if "more space" in said and self.small_disk:
-            self.small_disk.make_room()
+            self.small_disk.enlarge()
             self.small_disk = None
         for command in re.findall(r"`atoll ((?:node|region) [^`]*)`", said)[:1]:
             print("$ atoll", command, "\n" + self.atoll(*command.split(), check=False).stdout, flush=True)
@@ -89,12 +89,13 @@ class DisastersTest(unittest.TestCase):
         """`far` is the region or site that may die. The last node of `near` always keeps its data."""
         with Disaster(replicas=3) as site, contextlib.ExitStack() as stack:
             site.describe(far + near, home)
-            disk = stack.enter_context(SmallDisk(site.path(near[-1]))) if "full" in faults else None
             site.run(*far, *near)
             site.store_keys(near[-1])
-            if disk:
-                disk.fill()
-                site.small_disk = disk
+            if "full" in faults:
+                site.kill(near[-1])
+                site.small_disk = stack.enter_context(SmallDisk(site.path(near[-1])))
+                site.run(near[-1])
+                site.small_disk.fill()
             if "dead" in faults:
                 site.kill(*far)
             if "clocks" in faults:
@@ -118,7 +119,7 @@ class DisastersTest(unittest.TestCase):
         self.combine([("dead", "reboot", "lost", "clocks")], US, EU)
 
     def test_combinations_in_a_stretched_cluster(self) -> None:
-        self.combine([("dead", "lost"), ("reboot", "lost", "full")], ["us-1", "ap-1"], ["eu-1"], "eu")
+        self.combine([("dead", "lost"), ("dead", "full"), ("reboot", "lost", "full")], ["us-1", "ap-1"], ["eu-1"], "eu")
 
     def test_an_emptied_home_serves_only_after_the_loss_is_accepted(self) -> None:
         site = self.begin(EU + ["us-1"], "eu")
@@ -146,6 +147,9 @@ class DisastersTest(unittest.TestCase):
         site.empty("us-1")
         site.boot("second", "us-1")
         self.assertIn("start us-2; us-1 runs, but does not vote", site.await_finding("us-1 runs, but waits for us-2"))
+        site.follow_advice()
+        site.await_finding("`atoll region remove eu --dead --yes`")
+        self.assertNotIn("are safe", site.atoll("region", "remove", "eu", "--dead", "--yes").stdout)
         self.assert_recovers(site, "us-1")
 
     def test_the_last_machine_stands_in_for_machines_whose_keys_are_lost(self) -> None:

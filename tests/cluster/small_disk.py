@@ -56,6 +56,10 @@ class SmallDisk:
                     refused += 1
                     time.sleep(0.05)
 
+    def enlarge(self) -> None:
+        """The disk then has room for memtables of the default size, too."""
+        subprocess.run(["mount", "-o", "remount,size=1G", self.at], check=True)
+
     def make_room(self):
         for name in ("first", "second"):
             os.remove(os.path.join(self.at, name))
