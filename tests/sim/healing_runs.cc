@@ -302,6 +302,7 @@ void regions_heal_in_turn(uint64_t seed) {
   ward.await([&] { return ward.is_out(3) && ward.is_out(7) && !ward.world.revision().moves(); }, 50,
              "two regions do not both heal");
   expect(!ward.world.two_revisions(), "two stewards have agreed on different revisions");
+  ward.pass(2);  // The first region has to hear that the change has ended.
   for (const uint32_t machine : {4U, 5U, 6U}) ward.world.kill(machine, true);
   ward.world.start(3);
   ward.expect_waiting(15, "no_agreement");

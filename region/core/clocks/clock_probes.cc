@@ -10,7 +10,7 @@ namespace {
 // A longer round trip says too little about a clock.
 constexpr Duration kClockRoundTripMax = Duration::seconds(2);
 // A reading is renewed after so many heartbeats, and is dropped after so many.
-constexpr int64_t kBeatsPerReading = 10, kBeatsOfOldestReading = 50;
+constexpr int64_t kBeatsPerReading = 20, kBeatsOfOldestReading = 50;
 }  // namespace
 
 void ClockProbes::refresh(bool is_joining) {
@@ -63,9 +63,10 @@ void ClockProbes::take_survey() {
 // The wall clock in a frame's header cannot tell a jump from a queue, but it is a reason to ask.
 void ClockProbes::ask_if_due(const Peer& peer, Probe& probe) {
   const Duration beat = node_.peers.beat_every(peer);
+  // On an idle link, the regular question takes the place of a heartbeat.
+  const int64_t beats = kBeatsPerReading + (node_.now.monotonic - peer.said >= beat ? 0 : 1);
   const bool is_due = !probe.reading || !probe.reading->clock.shows(peer.time.clock) ||
-                      probe.read_at < probe.news_at ||
-                      node_.now.monotonic - probe.read_at >= beat * kBeatsPerReading;
+                      probe.read_at < probe.news_at || node_.now.monotonic - probe.read_at >= beat * beats;
   const bool may_repeat =
       node_.now.monotonic - probe.asked_at >= beat + node_.peers.delay(node_.now, peer.node);
   if (probe.has_news || (is_due && may_repeat)) ask(peer.node, probe);
