@@ -90,6 +90,8 @@ void WanPort::cover(PartitionId id, RegionId region, crdt::Hlc stamp) {
 
 crdt::Hlc WanPort::stamp() {
   const region::NodeState& state = node_.state();
+  // The time of a joining node is only a guess, and a timestamp could not be taken back (rule 67).
+  if (state.own.joining) return node_.work().hlc.highest();
   return node_.work().hlc.issue(state.data_time_ms());
 }
 

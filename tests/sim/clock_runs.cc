@@ -282,6 +282,7 @@ void far_clocks_jump(uint64_t seed) {
                       (machine == 2 ? ahead_ms : 0)) < 250,
              "the status misjudges the clock of " + stage.world.name(machine));
     stage.expect_lock_lasts(0, [&] { stage.world.clock(1).set_wall_offset(ahead_ms); });
+    stage.expect_session(1);
     stage.set_all_clocks(0);
     for (const uint32_t machine : {0U, 1U, 2U}) stage.expect_session(machine);
   }
