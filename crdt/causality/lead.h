@@ -39,7 +39,7 @@ struct Lead {
     return surplus_ms == 0 ? to_ms - from_ms : to_real(to_ms) - to_real(from_ms);
   }
 
-  friend auto operator<=>(const Lead&, const Lead&) = default;
+  friend auto operator<=>(const Lead&, const Lead&) = default;  // NOLINT(modernize-use-nullptr)
 };
 
 }  // namespace atolldb::crdt
