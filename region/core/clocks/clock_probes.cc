@@ -103,8 +103,8 @@ void ClockProbes::on_answer(NodeNumber from, const ClockAnswer& answer) {
 
 // -- Peers without format 16
 
-// Such a peer answers no question, and its frames may have queued. Its clock therefore counts only where that
-// cannot mislead: before this node has a time, or if it agrees with this node's clock or time.
+// A peer without format 16 answers no AskClock, and its frames may have queued. The peer's clock therefore
+// counts only before this node has a time, or if that clock agrees with this node's clock or time.
 std::optional<ClockReading> ClockProbes::read_older_peer(const Peer& peer) const {
   const Now now = node_.now;
   const ClockReport& report = peer.time.report;

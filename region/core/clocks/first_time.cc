@@ -64,7 +64,8 @@ std::vector<int64_t> times_of_region(const ClockSurvey& survey, RegionId region)
   return times;
 }
 
-// Of several times, the earliest that the disks do not refute wins, because a late time would expire keys.
+// Returns the time of a majority of clocks, or else the earliest time that the disks do not refute, because
+// a late time would expire keys.
 int64_t guess_agreed_time(const ClockSurvey& survey, int64_t earliest) {
   for (const ClockReading& one : survey.readings)
     if (survey.votes_for(one.clock.middle()).of_cluster) return one.clock.middle();

@@ -7,7 +7,7 @@
 
 namespace atolldb::region {
 
-// What the nodes of a region have decided about their time.
+// Holds the decision that the nodes of a region have made about their time.
 struct TimeDecision {
   uint64_t version = 0;  // Each change raises this number. It is 0 for a guess that few nodes have made.
   crdt::Lead lead;
