@@ -142,6 +142,14 @@ groups:
       action: 'Check the disk and the RAM of that machine. Replace the disk if this happens again. See
         docs/operations/alerts.md#atollrowsmended.'
 
+  - alert: AtollWritesLost
+    expr: atoll_lost_writes > 0
+    labels: {severity: critical}
+    annotations:
+      summary: 'Node {{ $labels.instance }} reports that its region may have lost acknowledged writes'
+      action: 'Stop the applications that rely on ids or locks. Then run `atoll status`, which prints the command
+        that accepts the loss. See docs/operations/alerts.md#atollwriteslost.'
+
   - alert: AtollRowsMissing
     expr: atoll_leaves_missing > 0
     for: 5m

@@ -152,6 +152,25 @@ class ClocksTest(unittest.TestCase):
                 self.assert_ttls_run(site, name)
             site.atoll("status", "-t", "t.toml")
 
+    def test_a_region_that_is_ahead_destroys_no_string_that_it_hides(self):
+        with Site() as site:
+            site.topology("t.toml", "eu-1", "us-1")
+            site.run("eu-1", "us-1")
+            for key in ("lock", "log"):
+                site.do("eu-1", "SET", key, "of eu", "EX", HOUR)
+            wait_until("both keys arrive", lambda: site.do("us-1", "EXISTS", "lock", "log") == 2)
+            site.kill("eu-1", "us-1")
+            site.shift("us-1", 2 * HOUR)
+            site.boot("second", "us-1")
+            site.wait_until_ready("us-1")
+            site.do("us-1", "SET", "lock", "of us", "NX")
+            site.do("us-1", "APPEND", "log", "of us")
+            site.run("eu-1")
+            wait_until("both writes arrive", lambda: site.do("eu-1", "MGET", "lock", "log") == [b"of us"] * 2)
+            for key in ("lock", "log"):
+                self.assertIn("of eu", str(site.do("eu-1", "ATOLL.SIBLINGS", key)))
+            self.assertIn("keys expire early at us-1", site.say("status"))
+
     def test_a_node_that_reboots_alone_waits_for_the_time(self):
         with Site() as site:
             site.settings = "[replication]\nwait_for_clocks = true\n"

@@ -58,7 +58,8 @@ TEST_CASE("unserved: fewer than w replicas are up, told although reads go on", "
   };
   CHECK(lines().empty());
   topology.regions[0].w = 3;
-  REQUIRE(lines().size() == 1);
+  REQUIRE(lines().size() == 2);
+  CHECK(lines()[1].ends_with("#recovering-from-the-loss-of-a-quorum"));
   CHECK(lines()[0].starts_with(
       "eu: 256 of 256 partitions take no writes, which need w = 3 replicas: start eu-3"));
 }

@@ -17,7 +17,7 @@ PARTS = ("queues are measured", "nodes that are down count", "a majority spans t
          "a region has one time", "a local time is inherited", "only a shared time is inherited", "the earliest guess",
          "the disk refutes guesses", "logged offsets count", "a region's clocks suffice", "a guess does not serve",
          "a guess follows local clocks", "the higher lead shrinks", "an outage keeps the lead",
-         "watermarks wait for the time")
+         "watermarks wait for the time", "a clock that stays can object")
 
 
 @dataclass
@@ -100,6 +100,8 @@ class Cluster:
                 2 * sum(v.region == one.region for v in voters) > sum(u.region == one.region for u in up) for one in up)
             may_skip = ((by_region or not self.has("a step forward needs local clocks"))
                         and (unopposed or by_cluster and not time.confirmed))
+            if self.has("a clock that stays can object"):
+                may_skip &= not any(time.confirmed or one.region == node.region for one in clocks.get(time.agreed, []))
             agreed = target if may_skip else min(target, time.data)
             if agreed != time.agreed:
                 time.shared &= agreed <= time.data
@@ -176,11 +178,30 @@ def minority(cluster: Cluster, dice: random.Random) -> None:
             assert node.serves or not (has_quorum or node.region in knowing), "a node waits without need"
 
 
+def one_by_one(cluster: Cluster, dice: random.Random) -> None:
+    """All clocks but one move to the same later time, one after the other."""
+    clock = abs(draw_offset(dice))
+    for node in cluster.nodes[1:]:
+        node.clock = clock
+        assert not any(cluster.meet(cluster.nodes)), "the jump of one clock has moved a data time"
+
+
 def far_clocks(cluster: Cluster, dice: random.Random) -> None:
     """All clocks of all other regions jump together."""
     for clock in [draw_offset(dice) for _ in range(3)] + [0]:
         set_clocks([node for node in cluster.nodes if node.region != 0], clock)
         assert not any(cluster.meet(cluster.nodes)), "the clocks of other regions have moved a data time"
+
+
+def scattered(cluster: Cluster, dice: random.Random) -> None:
+    """A region reboots alone. Then its clocks fall behind, while the clocks of all other regions jump ahead."""
+    local = cluster.regions[0]
+    reboot(local)
+    cluster.meet(local)
+    set_clocks(cluster.nodes, abs(draw_offset(dice)))
+    for node in local:
+        node.clock = -abs(draw_offset(dice))
+    assert not any(cluster.meet(cluster.nodes)), "a region has skipped to a time that none of its clocks shows"
 
 
 def congestion(cluster: Cluster, dice: random.Random) -> None:
@@ -242,7 +263,8 @@ def corrected(cluster: Cluster, dice: random.Random) -> None:
 
 def first_failure(without: str) -> str:
     for seed in range(300):
-        for story in (minority, far_clocks, congestion, steady_offset, fast_regions, outage, corrected):
+        for story in (minority, one_by_one, far_clocks, scattered, congestion, steady_offset, fast_regions, outage,
+                      corrected):
             dice = random.Random(seed)
             try:
                 story(Cluster([dice.choice((1, 1, 2, 3, 3, 5)) for _ in range(1 + seed % 3)], without), dice)

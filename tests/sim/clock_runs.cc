@@ -282,6 +282,8 @@ void far_clocks_jump(uint64_t seed) {
                       (machine == 2 ? ahead_ms : 0)) < 250,
              "the status misjudges the clock of " + stage.world.name(machine));
     stage.expect_lock_lasts(0, [&] { stage.world.clock(1).set_wall_offset(ahead_ms); });
+    stage.set_clock(0, -1);
+    stage.settle();
     stage.expect_session(1);
     stage.set_all_clocks(0);
     for (const uint32_t machine : {0U, 1U, 2U}) stage.expect_session(machine);
@@ -400,6 +402,16 @@ void third_clock_decides(uint64_t seed) {
   stage.expect_session(2);
 }
 
+// One clock has long been ahead. A second clock joins it while a lock is held.
+void one_jump_makes_majority(uint64_t seed) {
+  ClockStage stage(seed, 1, 3, AfterReboot::asks_region);
+  const int64_t ahead_ms = 5'000 + std::abs(stage.draw_offset_ms());
+  for (const uint32_t machine : {0U, 1U})
+    stage.expect_lock_lasts(2, [&] { stage.world.clock(machine).set_wall_offset(ahead_ms); });
+  stage.expect_session(0);
+  expect(stage.status(2)["clock_ahead_ms"].get<int64_t>() < 0, "the status hides the outvoted clock");
+}
+
 struct ClockRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -421,6 +433,7 @@ constexpr std::array kClockRuns{
     ClockRun{"clocks: corrected by reboot", reboot_corrects_slow_region},
     ClockRun{"clocks: slow and fast", slow_and_fast_region},
     ClockRun{"clocks: third decides", third_clock_decides},
+    ClockRun{"clocks: new majority", one_jump_makes_majority},
     ClockRun{"clocks: missed jump", missed_jump},
     ClockRun{"clocks: moving session", session_from_fast_region},
 };

@@ -69,6 +69,7 @@ tests:
   - {series: 'atoll_outbox_bytes_max{instance="AtollOutboxFull"}', values: '1073741824x90'}
   - {series: 'atoll_leaves_mended_total{instance="AtollRowsMended"}', values: '0 1x89'}
   - {series: 'atoll_partitions_lost_total{instance="AtollRowsMended, whole partitions"}', values: '0 1x89'}
+  - {series: 'atoll_lost_writes{instance="AtollWritesLost"}', values: '0x30 1x59'}
   - {series: 'atoll_leaves_missing{instance="AtollRowsMissing"}', values: '1x90'}
   - {series: 'atoll_partitions_differing{instance="AtollReplicasDiffer"}', values: '1x90'}
   - {series: 'atoll_partitions_lacking{instance="AtollUpdatesMissing"}', values: '1x90'}
@@ -113,6 +114,7 @@ tests:
     - {value: 1, labels: '{alertname="AtollOutboxFull",instance="AtollOutboxFull"}'}
     - {value: 1, labels: '{alertname="AtollRowsMended",instance="AtollRowsMended"}'}
     - {value: 1, labels: '{alertname="AtollRowsMended",instance="AtollRowsMended, whole partitions"}'}
+    - {value: 1, labels: '{alertname="AtollWritesLost",instance="AtollWritesLost"}'}
     - {value: 1, labels: '{alertname="AtollRowsMissing",instance="AtollRowsMissing"}'}
     - {value: 1, labels: '{alertname="AtollReplicasDiffer",instance="AtollReplicasDiffer"}'}
     - {value: 1, labels: '{alertname="AtollUpdatesMissing",instance="AtollUpdatesMissing"}'}

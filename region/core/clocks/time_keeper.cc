@@ -33,18 +33,22 @@ bool do_clocks_roughly_show(const ClockSurvey& survey, int64_t time, bool only_l
 }
 
 // Returns the time with which clocks are compared: the confirmed time if there is exactly one, or else the
-// median.
+// median. The median also counts if most clocks of every region show it.
 TimeBounds reference_time(const ClockSurvey& survey) {
-  const auto is_confirmed = [](const ClockReading& one) { return one.has_time && one.decision.is_confirmed; };
-  const auto first = std::ranges::find_if(survey.readings, is_confirmed);
-  if (first != survey.readings.end() && std::ranges::all_of(survey.readings, [&](const ClockReading& one) {
-        return !is_confirmed(one) || one.agreed.shows(first->agreed.middle());
-      }))
-    return first->agreed;
   std::vector<TimeBounds> clocks;
   clocks.reserve(survey.readings.size());
   for (const ClockReading& one : survey.readings) clocks.push_back(one.clock);
-  return median_of(std::move(clocks));
+  const TimeBounds median = median_of(std::move(clocks));
+  const auto is_confirmed = [](const ClockReading& one) { return one.has_time && one.decision.is_confirmed; };
+  const auto first = std::ranges::find_if(survey.readings, is_confirmed);
+  if (first == survey.readings.end()) return median;
+  const int64_t confirmed = first->agreed.middle();
+  const bool is_single = std::ranges::all_of(survey.readings, [&](const ClockReading& one) {
+    return !is_confirmed(one) || one.agreed.shows(confirmed);
+  });
+  const bool is_outvoted =
+      survey.votes_for(median.middle(), confirmed).of_cluster && survey.is_unopposed(median.middle());
+  return is_single && !is_outvoted ? first->agreed : median;
 }
 }  // namespace
 
@@ -128,18 +132,22 @@ void TimeKeeper::correct_drift(const ClockSurvey& survey) {
 // -- Steps
 
 void TimeKeeper::follow_clocks(const ClockSurvey& survey) {
-  if (survey.votes_for(agreed_).of_cluster) {
+  const ClockSurvey::Votes loyal = survey.votes_for(agreed_);
+  if (loyal.of_cluster) {
     decision_.is_confirmed = true;
     return;
   }
+  // The jump of a single clock can complete a new majority, so every clock must have left the old time.
+  const bool is_abandoned =
+      (decision_.is_confirmed ? loyal.all : loyal.local) == 0 || canary("one_jump_tips_majority");
   std::optional<int64_t> without_majority;
   for (const ClockReading& one : survey.readings) {
     if (one.clock.shows(agreed_)) continue;
     const int64_t time = one.clock.middle();
     const ClockSurvey::Votes votes = survey.votes_for(time, agreed_);
     if (votes.of_cluster)
-      return step_to(survey.refine(time),
-                     votes.of_region && (!decision_.is_confirmed || survey.is_unopposed(time)));
+      return step_to(survey.refine(time), is_abandoned && votes.of_region &&
+                                              (!decision_.is_confirmed || survey.is_unopposed(time)));
     const bool is_unanimous_half = votes.all == survey.running.size() && 2 * votes.all >= survey.nodes;
     const bool is_corrected_guess = votes.of_region && !(distrusted_ && times_agree(time, *distrusted_)) &&
                                     !canary("guess_ignores_correction");
@@ -148,7 +156,7 @@ void TimeKeeper::follow_clocks(const ClockSurvey& survey) {
   if (!without_majority) return;
   const int64_t before = agreed_;
   step_to(survey.refine(*without_majority),
-          !decision_.is_confirmed && survey.is_unopposed(*without_majority));
+          is_abandoned && !decision_.is_confirmed && survey.is_unopposed(*without_majority));
   if (agreed_ < before) decision_.is_confirmed = false;  // No other region may take over this lead.
 }
 

@@ -3,8 +3,8 @@
 // tests/model/clock_model.py). Once the node has a time, these invariants hold:
 //
 // - The nodes of a region have the same data time, so a failover changes no TTL.
-// - The data time runs at the real speed. It skips ahead only if most of the region's own clocks do, or if an
-//   operator asks for that. Any other step of the agreed time changes only the lead.
+// - The data time runs at the real speed. It skips ahead only if most of the region's own clocks do and none
+//   stays behind, or if an operator asks for that. Any other step of the agreed time changes only the lead.
 // - A region whose lead is higher than another region's lead lets its own lead shrink. No region catches up.
 
 #include <optional>

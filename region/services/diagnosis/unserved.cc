@@ -13,6 +13,9 @@ namespace atolldb::diagnosis {
 namespace {
 
 constexpr size_t kNamed = 5;
+constexpr const char* kIfMachinesAreGone =
+    "  If machines are lost for good, run their nodes elsewhere with empty directories: see "
+    "docs/operations/nodes.md#recovering-from-the-loss-of-a-quorum";
 
 struct Answer {
   bool votes = false;
@@ -168,6 +171,7 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
                            std::to_string(topology.placement.partitions) + " partitions are not served");
     if (std::string why = find_unwritable(topology, region, answers, nodes); theirs && !why.empty()) {
       here.lines.push_back(std::move(why));
+      here.lines.emplace_back(kIfMachinesAreGone);
       here.refuses_requests = true;
     }
     if (std::string why = find_full_disks(topology, region, ring, nodes); theirs && !why.empty())
