@@ -477,6 +477,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: lanes, between regions", acknowledgements_pass_other_stream},
       {"commit: paced, busy regions", busy_regions_starve_no_partition},
       {"commit: paced, slow link", slow_link_queues_little},
+      {"commit: paced, late receipts", late_receipts_are_no_lag},
       {"commit: paced, both ways", slow_link_is_busy_both_ways},
       {"commit: paced, oldest first", oldest_updates_leave_first},
       {"commit: paced, slow receiver", slow_receiver_bounds_its_queue},

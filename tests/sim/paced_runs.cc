@@ -17,8 +17,8 @@ constexpr Duration kPacedStep = Duration::millis(100);
 // of the first region twice a second, and measures how long the probes take to reach the second region.
 class PacedStage : public Stage {
  public:
-  PacedStage(uint64_t seed, uint32_t nodes, int64_t one_way_ms)
-      : Stage(apart(seed, nodes, one_way_ms)), far(nodes) {
+  PacedStage(uint64_t seed, uint32_t nodes, int64_t one_way_ms, int64_t extra_back_ms = 0)
+      : Stage(apart(seed, nodes, one_way_ms, extra_back_ms)), far(nodes) {
     world.network().on_send = [this](Instant, uint32_t from, uint32_t to, BytesView frame) {
       if (from >= far || to < far || !testing::has(frame, wan::MessageType::batch)) return;
       sent_bytes += frame.size();
@@ -65,11 +65,11 @@ class PacedStage : public Stage {
   uint64_t sent_bytes = 0, sent_frames = 0;
 
  private:
-  static WorldOptions apart(uint64_t seed, uint32_t nodes, int64_t one_way_ms) {
+  static WorldOptions apart(uint64_t seed, uint32_t nodes, int64_t one_way_ms, int64_t extra_back_ms) {
     WorldOptions out = Stage::options(seed, 2, nodes);
     out.partitions = kPartitions;
     out.disk.memtable_bytes = out.disk.log_segment_bytes = 64U << 20;
-    out.network.distance_us = {{0, one_way_ms * 1'000}, {one_way_ms * 1'000, 0}};
+    out.network.distance_us = {{0, one_way_ms * 1'000}, {(one_way_ms + extra_back_ms) * 1'000, 0}};
     return out;
   }
 
@@ -110,6 +110,15 @@ void slow_link_queues_little(uint64_t seed) {
   expect(s.wait([&] { return s.world.converged(); }), "the backlog does not arrive");
   s.world.run_for(Duration::seconds(2));
   expect(s.link_of(1)["behind_ms"] == 0, "a lag is reported after its end");
+}
+
+// Only the direction of the receipts is slow.
+void late_receipts_are_no_lag(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed), 1'700);
+  s.expect_no_starving(0, Duration::seconds(15), Duration::seconds(10));
+  s.expect_no_starving(0, Duration::seconds(10), Duration::seconds(1), [&] {
+    expect(s.link_of(1)["behind_ms"] < 1'300, "the delay of receipts counts as lag");
+  });
 }
 
 // The first region uses 70 % of its direction. The second region overloads the opposite direction, with small

@@ -42,7 +42,7 @@ bool InboundLinks::note_arrival(Instant now, NodeNumber from, const Parcel& parc
   }
   if (parcel.batches.empty()) add_to_runs(sender.committed, parcel.number);
   if (parcel.batches.empty() || queued_bytes_ >= kQueuedParcelBytesMax ||
-      !sender.open.emplace(parcel.number, OpenParcel{parcel.batches.size(), parcel.is_urgent}).second)
+      !sender.open.emplace(parcel.number, OpenParcel{parcel.batches.size(), parcel.is_urgent, now}).second)
     return false;
   sender.queued_bytes += parcel.batches.size();
   return true;
@@ -77,6 +77,12 @@ void InboundLinks::note_admitted(Instant now, const Id& id, Contents&& contents)
   admitted_bytes_.add(now, parcel.bytes);
   parcel.admitted = now;
   parcel.contents = std::move(contents);
+}
+
+Duration InboundLinks::longest_wait(Instant now, NodeNumber from) const {
+  const auto sender = senders_.find(from);
+  if (sender == senders_.end() || sender->second.open.empty()) return {};
+  return now - sender->second.open.begin()->second.arrived;
 }
 
 void InboundLinks::repeat_receipts(Instant since) {

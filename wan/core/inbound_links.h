@@ -54,12 +54,15 @@ class InboundLinks {
   void repeat_receipts(Instant since);
   // Returns the receipts that have news. With `only_urgent`, it skips the senders that do not wait for them.
   std::vector<Answer> take_receipts(Instant now, bool only_urgent);
+  // Returns how long the sender's oldest uncommitted parcel has been here.
+  Duration longest_wait(Instant now, NodeNumber from) const;
   bool is_idle() const { return busy_.empty() && queue_.empty(); }
 
  private:
   struct OpenParcel {
     uint64_t bytes = 0;
     bool is_urgent = false;
+    Instant arrived;
     Instant admitted = Instant::never();
     Contents contents = {};
   };

@@ -93,6 +93,17 @@ void OutboundLink::reset() {
   granted_room_ = granted_window_ = kGrantBytesMin;
 }
 
+Instant OutboundLink::subtract_sent(PartitionId partition, crdt::DotSet& dots) const {
+  Instant first = Instant::never();
+  for (const Sent& sent : sent_)
+    for (const Part& part : sent.parts) {
+      if (part.partition != partition) continue;
+      dots.subtract(part.dots);
+      first = std::min(first, sent.at);
+    }
+  return first;
+}
+
 bool OutboundLink::carries(PartitionId partition, const Dot& dot, Instant since) const {
   const auto has = [&](const Part& part) { return part.partition == partition && part.dots.contains(dot); };
   return heard_ >= since &&

@@ -60,6 +60,9 @@ class OutboundLink {
 
   // Returns whether the update is in flight or waits at a receiver that has answered after `since`.
   bool carries(PartitionId partition, const Dot& dot, Instant since) const;
+  // Removes the partition's updates that await their receipt from `dots`. Returns when the first of them
+  // left.
+  Instant subtract_sent(PartitionId partition, crdt::DotSet& dots) const;
   // Returns whether a parcel that had arrived by `since` is uncommitted, or the receiver's queue is filling
   // up.
   bool waits_for_receiver(Instant since) const {

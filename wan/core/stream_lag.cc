@@ -81,6 +81,27 @@ std::optional<uint64_t> Streams::lag_ms(const Key& key, std::optional<uint64_t> 
   return now_ms - std::min(now_ms, until_ms.value_or(now_ms));
 }
 
+// Returns the age of the stream's oldest update that has not left yet. An update that has left late, or for a
+// second time, counts with its whole age, because its parcel may be lost again.
+uint64_t Streams::unsent_ms(const Key& key, uint64_t unacknowledged_ms) const {
+  if (unacknowledged_ms < kLimitedLagMs || canary("late_receipt_counts_as_lag")) return unacknowledged_ms;
+  const Sending& sending = sending_.at(key);
+  const auto link = outbound_.find(sending.target);
+  if (link == outbound_.end()) return unacknowledged_ms;
+  crdt::DotSet unsent = of_region(port_.committed(key.first), port_.region());
+  unsent.subtract(port_.confirmed(key.first));
+  unsent.subtract(sending.stream.acked());
+  const Instant left = std::min(now_.monotonic, link->second.subtract_sent(key.first, unsent));
+  const auto travelled_ms = static_cast<uint64_t>((now_.monotonic - left).as_millis());
+  if (unacknowledged_ms > travelled_ms + kLimitedLagMs) return unacknowledged_ms;
+  if (unsent.empty()) return 0;
+  const storage::Outbox& outbox = port_.outbox(key.first);
+  const auto oldest =
+      read_oldest_stamp(port_, key.first, unsent, outbox.end() - sending.stream.behind(outbox));
+  const uint64_t now_ms = port_.agreed_time_ms(now_);
+  return oldest ? now_ms - std::min(now_ms, oldest->wall_ms()) : unacknowledged_ms;
+}
+
 void Streams::prepare_shipped() {
   if (port_.regions().size() < 2) return;
   const std::vector<PartitionId> coordinated = port_.coordinated();
@@ -106,13 +127,16 @@ void Streams::report_changing_lag() {
 
 void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& coordinated) {
   Bytes partitions;
-  uint64_t until_ms = port_.agreed_time_ms(now_), longest_ms = 0;
+  const uint64_t now_ms = port_.agreed_time_ms(now_);
+  uint64_t until_ms = now_ms, longest_ms = 0, longest_unsent_ms = 0;
   bool is_partial = coordinated.empty() && sweeps_ < kSweepsOfStart;
   for (const PartitionId partition : coordinated) {
     const auto ms = shipped_until_ms(partition, region);
     const auto age_ms = lag_ms({partition, region}, ms);
     is_partial = is_partial || !age_ms;
     longest_ms = std::max(longest_ms, age_ms.value_or(0));
+    if (age_ms > longest_unsent_ms)
+      longest_unsent_ms = std::max(longest_unsent_ms, unsent_ms({partition, region}, age_ms.value_or(0)));
     if (!ms || !port_.leads_surely(partition)) continue;
     Shipments::add(partitions, partition);
     until_ms = std::min(until_ms, *ms);
@@ -120,7 +144,9 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   Bytes& message = shipped_[region];
   message.clear();
   counted_[region].unacknowledged_ms = longest_ms;
-  encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms, is_partial}, message);
+  encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms, is_partial,
+                 longest_unsent_ms < longest_ms ? now_ms - longest_unsent_ms : 0},
+         message);
   if (longest_ms >= kLimitedLagMs) lagging_.insert(region);
 }
 
@@ -139,6 +165,10 @@ void Streams::on(const Shipped& m) {
   ReportedLag& report = reported_lags_[from_];
   if (m.is_partial && report.ms >= std::max(m.lag_ms, kLimitedLagMs)) return;
   report = {m.lag_ms == Shipped::kUnknownLag ? since_ms : m.lag_ms, now_.monotonic};
+  if (m.sent_until_ms == 0) return;
+  // The sender waits for receipts, which may be queued in the opposite direction.
+  const auto waited_ms = static_cast<uint64_t>(inbound_.longest_wait(now_.monotonic, from_).as_millis());
+  report.ms = std::min(report.ms, now_ms - std::min(now_ms, m.sent_until_ms) + waited_ms);
 }
 
 // The report of a failed node stops counting once other nodes of its region have had time to take over.

@@ -303,6 +303,7 @@ class Streams final : private MessageHandler {
   std::optional<uint64_t> shipped_until_ms(PartitionId partition, RegionId region) const;
   void forget_replaced_senders();
   std::optional<uint64_t> lag_ms(const Key& key, std::optional<uint64_t> until_ms) const;
+  uint64_t unsent_ms(const Key& key, uint64_t unacknowledged_ms) const;
   uint64_t behind_ms(RegionId region) const;
   Limit limit_of(RegionId region) const;
   void prepare_shipped();
