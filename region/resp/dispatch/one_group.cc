@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/write_checks.h"
 #include "region/resp/dispatch/channels.h"

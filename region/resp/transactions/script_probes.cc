@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "region/request/request_script.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/script_call.h"
 #include "region/resp/protocol/script_digest.h"
