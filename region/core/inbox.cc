@@ -185,7 +185,10 @@ void Inbox::on(const Hello& m) {
   parts_.memory.on_hello(from_, m);
 }
 
-void Inbox::on(const Position& m) { parts_.memory.on_position(from_, m); }
+void Inbox::on(const Position& m) {
+  parts_.memory.on_position(from_, m);
+  if (parts_.memory.on_late_position(from_, m)) parts_.coordinators.depose_all();
+}
 
 void Inbox::on(const Witnessed& m) {
   if (parts_.memory.on_witnessed(from_, m)) parts_.coordinators.depose_all();
@@ -292,6 +295,7 @@ void Inbox::on(const Refuse& m) {
   if (node_.own.joining || m.start < node_.own.start) return;
   // If two processes share a node number, the refusal may reach the process that the peers have accepted.
   if (m.start == node_.own.start && m.random == node_.own.random) return;
+  parts_.memory.note_refused(from_);
   work_.fatal = "another process has taken over as node " + node_.name_of(node_.self) + " (its start is " +
                 std::to_string(m.start) + ", this one's is " + std::to_string(node_.own.start) +
                 "): this one was started from an older copy of the data directory, or the other one was";

@@ -171,6 +171,21 @@ class ClocksTest(unittest.TestCase):
                 self.assertIn("of eu", str(site.do("eu-1", "ATOLL.SIBLINGS", key)))
             self.assertIn("keys expire early at us-1", site.say("status"))
 
+    def test_status_warns_before_the_time_follows_two_of_three_clocks(self):
+        with Site(replicas=3) as site:
+            site.topology("t.toml", "eu-1", "eu-2", "eu-3")
+            site.run("eu-1", "eu-2", "eu-3")
+            site.await_all("time_confirmed")
+            site.write_sessions("eu-1")
+            for name in ("eu-1", "eu-2"):
+                site.shift(name, 2 * HOUR)
+            wait_until("status warns", lambda: "running TTLs lose 7200 s" in site.say("status"))
+            site.kill("eu-3")
+            self.assertIn("`atoll node repair-time eu-1`", site.say("status"))
+            self.assertEqual(site.do("eu-1", "EXISTS", *SESSIONS), len(SESSIONS))
+            site.atoll("node", "repair-time", "eu-1", "-t", "t.toml")
+            site.await_time("eu-2", 2 * HOUR)
+
     def test_a_node_that_reboots_alone_waits_for_the_time(self):
         with Site() as site:
             site.settings = "[replication]\nwait_for_clocks = true\n"

@@ -17,7 +17,7 @@ PARTS = ("queues are measured", "nodes that are down count", "a majority spans t
          "a region has one time", "a local time is inherited", "only a shared time is inherited", "the earliest guess",
          "the disk refutes guesses", "logged offsets count", "a region's clocks suffice", "a guess does not serve",
          "a guess follows local clocks", "the higher lead shrinks", "an outage keeps the lead",
-         "watermarks wait for the time", "a clock that stays can object")
+         "watermarks wait for the time", "a clock that stays can object", "a stopped clock still objects")
 
 
 @dataclass
@@ -37,6 +37,7 @@ class Node:
     def __init__(self, region: int) -> None:
         self.region, self.time, self.serves = region, Time(), True
         self.clock = self.stamp = self.logged_offset = self.queue = 0
+        self.needed_clocks = sys.maxsize
         self.distrusted: int | None = None
 
 
@@ -90,6 +91,8 @@ class Cluster:
 
     def follow_clocks(self, node: Node, up: list[Node]) -> None:
         time, clocks = node.time, self.read_clocks(node, up)
+        is_unanimous = clocks.get(time.agreed) == up and self.is_majority(up, up)
+        node.needed_clocks = len(up) if is_unanimous else min(max(node.needed_clocks, len(up)), len(self.nodes))
         for target, voters in sorted(clocks.items(), key=lambda item: not self.is_majority(item[1], up)):
             by_cluster = self.is_majority(voters, up)
             by_region = 2 * sum(one.region == node.region for one in voters) > len(self.regions[node.region])
@@ -102,6 +105,8 @@ class Cluster:
                         and (unopposed or by_cluster and not time.confirmed))
             if self.has("a clock that stays can object"):
                 may_skip &= not any(time.confirmed or one.region == node.region for one in clocks.get(time.agreed, []))
+            if time.confirmed and self.has("a stopped clock still objects"):
+                may_skip &= len(up) >= node.needed_clocks
             agreed = target if may_skip else min(target, time.data)
             if agreed != time.agreed:
                 time.shared &= agreed <= time.data
@@ -184,6 +189,7 @@ def one_by_one(cluster: Cluster, dice: random.Random) -> None:
     for node in cluster.nodes[1:]:
         node.clock = clock
         assert not any(cluster.meet(cluster.nodes)), "the jump of one clock has moved a data time"
+    assert not any(cluster.meet(cluster.nodes[1:])), "the stop of one node has moved a data time"
 
 
 def far_clocks(cluster: Cluster, dice: random.Random) -> None:
@@ -253,6 +259,7 @@ def outage(cluster: Cluster, dice: random.Random) -> None:
 def corrected(cluster: Cluster, dice: random.Random) -> None:
     """All clocks jump, and are corrected. One node of a region may miss all of that."""
     up, furthest = cluster.nodes[len(cluster.regions[0]) >= 3:], 0
+    cluster.meet(up)
     for clock in [draw_offset(dice) for _ in range(3)] + [0]:
         furthest = max(furthest, clock)
         set_clocks(cluster.nodes, clock)

@@ -402,14 +402,17 @@ void third_clock_decides(uint64_t seed) {
   stage.expect_session(2);
 }
 
-// One clock has long been ahead. A second clock joins it while a lock is held.
+// One clock has long been ahead. A second clock joins it while a lock is held, and then the third node stops.
 void one_jump_makes_majority(uint64_t seed) {
   ClockStage stage(seed, 1, 3, AfterReboot::asks_region);
   const int64_t ahead_ms = 5'000 + std::abs(stage.draw_offset_ms());
   for (const uint32_t machine : {0U, 1U})
     stage.expect_lock_lasts(2, [&] { stage.world.clock(machine).set_wall_offset(ahead_ms); });
   stage.expect_session(0);
-  expect(stage.status(2)["clock_ahead_ms"].get<int64_t>() < 0, "the status hides the outvoted clock");
+  expect(stage.status(2)["clock_ahead_ms"] == 0, "the status blames the clock that has not moved");
+  stage.expect_lock_lasts(0, [&] { stage.world.kill(2, true); });
+  stage.restart({1}, false);
+  stage.expect_session(0);
 }
 
 struct ClockRun {

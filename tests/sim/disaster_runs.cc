@@ -175,11 +175,36 @@ void roll_back_one_of_three(uint64_t seed) {
   expect(s.holders("key", "old") == 3 && !s.reports_loss(s.leader), "one rollback of three is not repaired");
 }
 
+// A quorum returns with older disks, while the only witness is stopped or cut off.
+void learn_of_a_rollback_late(uint64_t seed) {
+  for (const bool is_stopped : {true, false}) {
+    DisasterStage s(seed, 1, 3);
+    const World::Image images[] = {s.world.image(0), s.world.image(1)};
+    s.set(0, "later", "value");
+    s.settle();
+    for (const uint32_t machine : {0U, 1U}) {
+      s.world.cut(machine, 2);
+      s.world.kill(machine, true);
+      s.world.restore(machine, images[machine]);
+    }
+    for (const uint32_t machine : {0U, 1U}) s.world.start(machine);
+    s.settle();
+    if (is_stopped) s.restart({2});
+    for (const uint32_t machine : {0U, 1U}) s.world.join(machine, 2);
+    s.settle();
+    expect(s.reports_loss(0) && s.reports_loss(1), "nodes have served from older disks, and do not say so");
+    for (const uint32_t machine : {0U, 1U}) s.forget_disk(machine);
+    s.expect_service();
+    expect(s.holders("later", "value") == 3, "the write that the witness has kept does not return");
+  }
+}
+
 const std::map<std::string, void (*)(uint64_t), std::less<>>& disaster_scripts() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> kRuns{
       {"disaster: only region", hold_the_only_region},
       {"disaster: one of two regions", report_a_loss_until_accepted},
       {"disaster: late witness", learn_of_a_loss_late},
+      {"disaster: late rollback", learn_of_a_rollback_late},
       {"disaster: dead replica", recover_without_a_dead_replica},
       {"disaster: all regions", recover_all_regions_at_once},
       {"disaster: dead region", vote_while_recovering},

@@ -33,22 +33,18 @@ bool do_clocks_roughly_show(const ClockSurvey& survey, int64_t time, bool only_l
 }
 
 // Returns the time with which clocks are compared: the confirmed time if there is exactly one, or else the
-// median. The median also counts if most clocks of every region show it.
+// median.
 TimeBounds reference_time(const ClockSurvey& survey) {
+  const auto is_confirmed = [](const ClockReading& one) { return one.has_time && one.decision.is_confirmed; };
+  const auto first = std::ranges::find_if(survey.readings, is_confirmed);
+  if (first != survey.readings.end() && std::ranges::all_of(survey.readings, [&](const ClockReading& one) {
+        return !is_confirmed(one) || one.agreed.shows(first->agreed.middle());
+      }))
+    return first->agreed;
   std::vector<TimeBounds> clocks;
   clocks.reserve(survey.readings.size());
   for (const ClockReading& one : survey.readings) clocks.push_back(one.clock);
-  const TimeBounds median = median_of(std::move(clocks));
-  const auto is_confirmed = [](const ClockReading& one) { return one.has_time && one.decision.is_confirmed; };
-  const auto first = std::ranges::find_if(survey.readings, is_confirmed);
-  if (first == survey.readings.end()) return median;
-  const int64_t confirmed = first->agreed.middle();
-  const bool is_single = std::ranges::all_of(survey.readings, [&](const ClockReading& one) {
-    return !is_confirmed(one) || one.agreed.shows(confirmed);
-  });
-  const bool is_outvoted =
-      survey.votes_for(median.middle(), confirmed).of_cluster && survey.is_unopposed(median.middle());
-  return is_single && !is_outvoted ? first->agreed : median;
+  return median_of(std::move(clocks));
 }
 }  // namespace
 
@@ -133,13 +129,18 @@ void TimeKeeper::correct_drift(const ClockSurvey& survey) {
 
 void TimeKeeper::follow_clocks(const ClockSurvey& survey) {
   const ClockSurvey::Votes loyal = survey.votes_for(agreed_);
+  const size_t heard = survey.readings.size();
+  needed_clocks_ = loyal.of_cluster && loyal.all == heard
+                       ? heard
+                       : std::min(std::max(needed_clocks_, heard), survey.nodes);
   if (loyal.of_cluster) {
     decision_.is_confirmed = true;
     return;
   }
   // The jump of a single clock can complete a new majority, so every clock must have left the old time.
-  const bool is_abandoned =
-      (decision_.is_confirmed ? loyal.all : loyal.local) == 0 || canary("one_jump_tips_majority");
+  const bool hears_all = heard >= needed_clocks_ || canary("stopped_clock_consents");
+  const bool is_abandoned = (decision_.is_confirmed ? loyal.all == 0 && hears_all : loyal.local == 0) ||
+                            canary("one_jump_tips_majority");
   std::optional<int64_t> without_majority;
   for (const ClockReading& one : survey.readings) {
     if (one.clock.shows(agreed_)) continue;

@@ -58,6 +58,9 @@ class TimeKeeper {
   // The node has chosen its time against this offset of its wall clock. The region's clocks alone cannot move
   // the time there, because they have not changed since.
   std::optional<int64_t> distrusted_;
+  // The most clocks that the node has heard since all of them last showed its time. A skip needs as many, so
+  // that a clock does not lose its objection when its node stops.
+  size_t needed_clocks_ = SIZE_MAX;
   ClockRecord before_boot_;  // the record of an earlier boot of this machine
   Instant imposed_until_{INT64_MIN};
   int64_t suspended_ms_ = 0;

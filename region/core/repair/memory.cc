@@ -1,6 +1,7 @@
 #include "region/core/repair/memory.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
@@ -33,7 +34,7 @@ void Memory::ask() {
   const Hello hello{own_.start, own_.random, disk_start_, disk_position_};
   // Remote nodes that have answered are not asked again: a large cluster has many, and they answer slowly.
   for (const auto& [node, peer] : peers_.all()) {
-    if (!peer.local && agreed_.contains(node)) continue;
+    if (joined_ ? !is_late_witness(peer) : !peer.local && agreed_.contains(node)) continue;
     work_.out.send(node, node_.configuration());
     work_.out.send(node, hello);
   }
@@ -59,6 +60,10 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   answer.known_start = peer.start;
   answer.known_position = peer.synced;
   answer.known_random = peer.random;
+  if (hello.start == peer.start && hello.random == peer.random)  // The peer has joined without this witness.
+    std::tie(answer.known_start, answer.known_position) =
+        peer.logged_start < peer.start ? std::pair(peer.logged_start, peer.logged_position)
+                                       : before_start_[from];
   answer.highest_start = std::max({peer.start, peer.forgot, highest_start_in_clocks(from)});
   answer.vouches = own_.vouches;
   if (!peer.local) {
@@ -395,6 +400,8 @@ void Memory::tick() {
     if (node_.now.monotonic - asked_ >= kAskEvery) ask();
     try_join();
     if (!joined_) tell_if_waiting();
+  } else if (!own_.joining && node_.now.monotonic - asked_ >= kAskEvery) {
+    ask();
   }
   // The history gap (rule 18) is the time span whose writes the region may have lost. If the wall clock was
   // ahead when the disk was new, the gap is shortened, so that it does not include new sessions.
@@ -409,6 +416,8 @@ void Memory::witness(bool second, bool far_due) {
   for (auto& [node, peer] : peers_.all()) {
     if (!peer.local && !(second && (far_due || node_.topology.region(peer.region).n == 1))) continue;
     if (peer.synced == peer.logged_position && peer.start == peer.logged_start) continue;
+    if (peer.local && peer.start != peer.logged_start)
+      before_start_[node] = {peer.logged_start, peer.logged_position};
     peer.logged_position = peer.synced;
     peer.logged_start = peer.start;
     batch.records.push_back(to_bytes(KnownRecord{node, peer.start, peer.random, peer.synced.value}));

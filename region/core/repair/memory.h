@@ -78,6 +78,10 @@ class Memory {
   // Returns whether this node has just learned that it was rolled back. The caller must then depose the
   // node's coordinators at once, and call lose() when the store has room.
   bool on_witnessed(NodeNumber from, const Witnessed& message);
+  // Works like on_witnessed(), for the answer of a peer that was away when this node joined.
+  bool on_late_position(NodeNumber from, const Position& position);
+  // The peer knows another process with this node's incarnation number, so this process has to exit.
+  void note_refused(NodeNumber from);
   bool is_rolled_back() const { return is_rolled_back_; }
   RollbackWatch& rollbacks() { return rollbacks_; }
   // Returns true, once, if the partition may hold reused dots, and other replicas have proved to hold its
@@ -111,6 +115,7 @@ class Memory {
 
  private:
   void ask();
+  bool is_late_witness(const Peer& peer) const;
   void try_join();
   bool gives_way_to(const Peer& peer) const;
   bool is_awaited_when_down(NodeNumber node) const;
@@ -177,6 +182,8 @@ class Memory {
   Instant began_, looked_, asked_{INT64_MIN / 2};
   std::optional<Instant> twin_since_;  // another process of this node is running
   std::set<NodeNumber> agreed_;
+  // This is how far each local peer had come before its present incarnation, as far as this node had heard.
+  std::map<NodeNumber, std::pair<uint32_t, storage::LogPosition>> before_start_;
   std::set<RegionId> regions_;  // that have answered
   struct Done {
     std::set<NodeNumber> with_vote, any;

@@ -139,6 +139,34 @@ bool Memory::on_witnessed(NodeNumber from, const Witnessed& message) {
   return true;
 }
 
+// Returns whether the peer has yet to say what it knows of the used disk with which this node has joined.
+bool Memory::is_late_witness(const Peer& peer) const {
+  return peer.local && peer.up && !lost_ && disk_start_ != 0 && !agreed_.contains(peer.node) &&
+         has_feature(peer, Feature::rollback_checks);
+}
+
+// The node has voted without its later writes, so clients may have missed them even if they return now.
+bool Memory::on_late_position(NodeNumber from, const Position& position) {
+  if (own_.joining || position.random != own_.random || !is_late_witness(*peers_.find(from)) ||
+      !node_.store.has_reserve())
+    return false;
+  agreed_.insert(from);
+  if (position.known_start >= own_.start || canary("late_witness_ignored") ||
+      std::pair(position.known_start, position.known_position) <= std::pair(disk_start_, disk_position_))
+    return false;
+  node_.note(LogLevel::error,
+             "this node has served from an outdated disk, and recovers now witness=" + node_.name_of(from));
+  log_loss(WriteLoss::unaccepted);
+  work_.out.drop_votes();
+  is_rolled_back_ = own_.joining = own_.earlier_disk_may_return = true;
+  return true;
+}
+
+// A restart would take a new incarnation number, and hide that this process has served from an older disk.
+void Memory::note_refused(NodeNumber from) {
+  if (is_late_witness(*peers_.find(from)) && node_.store.has_reserve()) log_loss(WriteLoss::unaccepted);
+}
+
 // A sync skips the updates whose dots this node has reused, so only an empty partition gets them back. The
 // other replicas may have been rolled back too, so the copy stays until enough of them have answered as
 // voters.

@@ -50,6 +50,9 @@ Lines find_orders(const Reports& nodes, const std::set<std::string>& forwarders 
 Lines find_lost_writes(const Reports& nodes);
 // Names the nodes that run but cannot recover, what they wait for, and the way out.
 Lines find_stalled_recoveries(const Reports& nodes);
+inline constexpr const char* kIfMachinesAreGone =
+    "if machines are lost for good, run their nodes elsewhere with empty directories: see "
+    "docs/operations/nodes.md#recovering-from-the-loss-of-a-quorum";
 
 // Names the nodes that run with different topology files or versions.
 Lines find_differing(const Reports& nodes);

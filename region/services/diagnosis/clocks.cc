@@ -2,11 +2,37 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <set>
 #include <utility>
 
 #include "region/services/diagnosis/checks.h"
+#include "topology/wording.h"
 
 namespace atolldb::diagnosis {
+namespace {
+
+// The nodes keep a confirmed time against a majority of later clocks, as long as any clock objects.
+Lines find_withheld_skip(const Reports& nodes) {
+  const auto lead_ms = [](const Json& node) {
+    return node.value("time_confirmed", false) ? node.value("clock_ahead_ms", int64_t{0}) : 0;
+  };
+  for (const Json& node : nodes) {
+    std::set<std::string> ahead;
+    for (const Json& other : nodes)
+      if (lead_ms(other) >= 1'000 && std::abs(lead_ms(other) - lead_ms(node)) <= 500)
+        ahead.insert(other.value("node", ""));
+    if (2 * ahead.size() <= nodes.size()) continue;
+    const std::string span = std::to_string((lead_ms(node) + 500) / 1000) + " s";
+    return {"most clocks are " + span + " ahead of the time that the cluster keeps: " + joined(ahead),
+            "  Correct the clocks that are wrong. If the cluster then moves ahead, running TTLs lose " +
+                span + ".",
+            "  If these clocks are right and the finding remains, run `atoll node repair-time " +
+                *ahead.begin() + "`."};
+  }
+  return {};
+}
+
+}  // namespace
 
 // Only the node that is furthest ahead is named, because its repair also repairs the others.
 Lines find_stalled_expiry(const Reports& nodes) {
@@ -45,6 +71,7 @@ Lines find_disputed_time(const Reports& nodes) {
         "  Correct the clocks, and start or reconnect the other nodes.",
         "  If those nodes stay away, run `atoll node repair-time " + name + "` to declare its clock right."};
   }
+  if (Lines lines = find_withheld_skip(nodes); !lines.empty()) return lines;
   const auto first =
       std::ranges::find_if(nodes, [](const Json& node) { return node.value("time_disputed", false); });
   if (first == nodes.end()) return {};

@@ -152,6 +152,7 @@ std::vector<Incident> incidents_of_sites(const SiteSurvey& survey) {
     incident.finding.text = "site " + lone->name + " hears no other site, so its clients get errors";
     incident.finding.details.emplace_back(
         "the other sites may be down, or may serve without it: check the status there");
+    incident.finding.details.emplace_back(kIfMachinesAreGone);
     for (const Site& site : survey.sites)
       if (&site != lone) incident.nodes.insert(site.nodes.begin(), site.nodes.end());
     return found;

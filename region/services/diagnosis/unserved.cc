@@ -13,9 +13,6 @@ namespace atolldb::diagnosis {
 namespace {
 
 constexpr size_t kNamed = 5;
-constexpr const char* kIfMachinesAreGone =
-    "  If machines are lost for good, run their nodes elsewhere with empty directories: see "
-    "docs/operations/nodes.md#recovering-from-the-loss-of-a-quorum";
 
 struct Answer {
   bool votes = false;
@@ -74,8 +71,9 @@ std::string remedy_for_voters(const topology::Region& region, std::set<std::stri
       waiting.insert(node.value("node", ""));
   if (waiting.empty())
     return "start " + joined(down) +
-           (region.stretched ? ", or repair the network"
-                             : ", or lower w (`atoll topology apply` with --dead)");
+           (region.stretched || region.w <= region.n / 2 + 1
+                ? ", or repair the network"
+                : ", or lower w (`atoll topology apply` with --dead)");
   return (down.empty() ? "" : "start " + joined(down) + "; ") + joined(waiting) +
          (waiting.size() == 1 ? " runs, but does" : " run, but do") + " not vote yet";
 }
@@ -171,7 +169,7 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
                            std::to_string(topology.placement.partitions) + " partitions are not served");
     if (std::string why = find_unwritable(topology, region, answers, nodes); theirs && !why.empty()) {
       here.lines.push_back(std::move(why));
-      here.lines.emplace_back(kIfMachinesAreGone);
+      here.lines.push_back(std::string("  ") + kIfMachinesAreGone);
       here.refuses_requests = true;
     }
     if (std::string why = find_full_disks(topology, region, ring, nodes); theirs && !why.empty())
