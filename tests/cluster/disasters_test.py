@@ -155,6 +155,7 @@ class DisastersTest(unittest.TestCase):
     def test_the_last_machine_stands_in_for_machines_whose_keys_are_lost(self) -> None:
         site = self.begin(EU)
         site.empty(*EU[:2])
+        self.assertNotIn("lower w", site.await_finding("run their nodes elsewhere with empty directories"))
         for name in EU[:2]:
             os.remove(site.path(name, "node.key"))
             site.keys[name] = site.atoll("topology", "keygen", "--out", name + "/node.key").stdout.strip()
