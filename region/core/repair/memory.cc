@@ -8,6 +8,13 @@
 
 namespace atolldb::region {
 
+namespace {
+// Peer::logged_start is 0 until this process has logged anything about the peer.
+bool has_logged_earlier_start(const Peer& peer) {
+  return peer.logged_start != 0 && peer.logged_start < peer.start;
+}
+}  // namespace
+
 void Memory::begin(uint32_t disk_start, storage::LogPosition disk_position, bool lost,
                    storage::Batch&& on_joining) {
   ensure(!joined_, "a process judges its disk once");
@@ -25,6 +32,8 @@ void Memory::begin(uint32_t disk_start, storage::LogPosition disk_position, bool
   own_.joining = true;
   own_.standing = Standing::unsure;
   began_ = looked_ = node_.now.monotonic;
+  for (const auto& [node, peer] : peers_.all())
+    if (peer.local) before_start_[node] = {peer.start, peer.synced};
 }
 
 bool Memory::has_local_peers() const { return node_.home().n > 1 && node_.home().nodes.size() > 1; }
@@ -62,7 +71,7 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   answer.known_random = peer.random;
   if (hello.start == peer.start && hello.random == peer.random)  // The peer has joined without this witness.
     std::tie(answer.known_start, answer.known_position) =
-        peer.logged_start < peer.start ? std::pair(peer.logged_start, peer.logged_position)
+        has_logged_earlier_start(peer) ? std::pair(peer.logged_start, peer.logged_position)
                                        : before_start_[from];
   answer.highest_start = std::max({peer.start, peer.forgot, highest_start_in_clocks(from)});
   answer.vouches = own_.vouches;
@@ -416,7 +425,7 @@ void Memory::witness(bool second, bool far_due) {
   for (auto& [node, peer] : peers_.all()) {
     if (!peer.local && !(second && (far_due || node_.topology.region(peer.region).n == 1))) continue;
     if (peer.synced == peer.logged_position && peer.start == peer.logged_start) continue;
-    if (peer.local && peer.start != peer.logged_start)
+    if (peer.local && has_logged_earlier_start(peer))
       before_start_[node] = {peer.logged_start, peer.logged_position};
     peer.logged_position = peer.synced;
     peer.logged_start = peer.start;
