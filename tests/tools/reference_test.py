@@ -38,6 +38,11 @@ class Reference(unittest.TestCase):
         self.assertGreater(len(runnable), 40)
         self.assertEqual(runnable - named, set())
 
+    def test_the_help_lists_the_commands_on_the_cluster_first(self):
+        names = [page.command for page in self.helps["atoll"].subcommands]
+        self.assertEqual(names[0], "atoll status")
+        self.assertLess(names.index("atoll backup"), names.index("atoll get"))
+
     def test_the_reference_has_exactly_the_options_of_the_programs(self):
         options = {option for page in self.helps.values() for entry in page.options()
                    for option in OPTION.findall(entry.name.split()[0])}

@@ -5,6 +5,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdlib>
+#include <initializer_list>
 #include <iostream>
 #include <optional>
 #include <string>
@@ -53,27 +54,24 @@ CLI::App& add_command(CLI::App& parent, Globals& globals, const char* name, cons
 }
 
 void register_all(CLI::App& app, Globals& globals) {
-  register_keys(app, globals);
-  register_key_list(app, globals);
-  register_cluster(app, globals);
-  register_events(app, globals);
-  register_hot(app, globals);
-  register_slowlog(app, globals);
-  register_topology(app, globals);
-  register_deploy(app, globals);
-  register_access(app, globals);
-  register_node(app, globals);
-  register_region(app, globals);
-  register_dev(app, globals);
-  register_bench(app, globals);
-  register_drill(app, globals);
-  if (globals.shell != nullptr) return;
-  register_backup(app, globals);  // A shell omits these commands: they need its standard streams.
-  register_context(app, globals);
-  register_export(app, globals);
-  register_import(app, globals);
-  register_changes(app, globals);
-  register_shell(app, globals);
+  using Registration = void (*)(CLI::App&, Globals&);
+  // The help lists the commands in this order. Each heading ends in "commands", for tools/debian/manual.py.
+  const auto add_group = [&](const char* heading, std::initializer_list<Registration> registrations) {
+    const size_t before = app.get_subcommands({}).size();
+    for (const Registration add : registrations) add(app, globals);
+    const std::vector<CLI::App*> commands = app.get_subcommands({});
+    for (size_t i = before; i < commands.size(); ++i) commands[i]->group(heading);
+  };
+  add_group("Monitoring commands", {register_cluster, register_events, register_hot, register_slowlog});
+  add_group("Cluster setup commands",
+            {register_node, register_topology, register_region, register_access, register_deploy});
+  if (globals.shell == nullptr) {  // A shell omits these commands: they need its standard streams.
+    add_group("Backup and migration commands",
+              {register_backup, register_import, register_export, register_changes});
+    add_group("Connection commands", {register_context, register_shell});
+  }
+  add_group("Development and test commands", {register_dev, register_bench, register_drill});
+  add_group("Data commands", {register_keys, register_key_list});
 }
 
 namespace {

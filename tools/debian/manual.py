@@ -77,7 +77,9 @@ def parse(command: str, text: str) -> Help:
     footer = []
     # Only one blank follows a name that fills its column. A longer name has its text on the next line.
     for line in re.sub(r"(?m)^(  \S.{25}\S) (?=[A-Z][a-z]+ .*\n(?!   ))", r"\1  ", rest).splitlines():
-        if re.fullmatch(r"[A-Z][a-z]+:", line):
+        if re.fullmatch(r"[A-Z][a-z ]+ commands:", line):
+            entries = page.sections.setdefault("Subcommands", [])
+        elif re.fullmatch(r"[A-Z][a-z]+:", line):
             entries = page.sections.setdefault(line[:-1], [])
         elif re.match(r" {2}\S", line):
             name, _, explained = with_plain_default(line).strip().partition("  ")
