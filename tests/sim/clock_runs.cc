@@ -415,6 +415,19 @@ void one_jump_makes_majority(uint64_t seed) {
   stage.expect_session(0);
 }
 
+// The power fails just after a read has found a key expired, and all clocks return with an earlier time.
+void expired_key_stays_expired(uint64_t seed) {
+  ClockStage stage(seed, 1, 3);
+  const uint32_t coordinator = stage.set(0, "other", "value");
+  const int64_t ends_ms = stage.real_ms() + 30'000 + static_cast<int64_t>(stage.dice.below(100));
+  stage.put(coordinator, "token", region::Expiry::Kind::at, ends_ms);
+  stage.world.run_for(Duration::millis(ends_ms + 1 - stage.real_ms()));
+  expect(!stage.get(coordinator, "token").found, "a key outlives its TTL");
+  for (const uint32_t machine : {0U, 1U, 2U}) stage.set_clock(machine, -1);
+  stage.restart({0, 1, 2}, true);
+  expect(!stage.get(coordinator, "token").found, "a key returns after a read has found it expired");
+}
+
 struct ClockRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -437,6 +450,7 @@ constexpr std::array kClockRuns{
     ClockRun{"clocks: slow and fast", slow_and_fast_region},
     ClockRun{"clocks: third decides", third_clock_decides},
     ClockRun{"clocks: new majority", one_jump_makes_majority},
+    ClockRun{"clocks: expired read", expired_key_stays_expired},
     ClockRun{"clocks: missed jump", missed_jump},
     ClockRun{"clocks: moving session", session_from_fast_region},
 };
