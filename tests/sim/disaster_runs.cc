@@ -199,12 +199,29 @@ void learn_of_a_rollback_late(uint64_t seed) {
   }
 }
 
+// One witness finds the older disk at once. The second witness returns later, and knows nothing new.
+void recover_before_the_second_witness(uint64_t seed) {
+  DisasterStage s(seed, 1, 3);
+  const World::Image image = s.world.image(0);
+  s.set(0, "later", "value");
+  s.settle();
+  for (const uint32_t machine : {0U, 2U}) s.world.kill(machine, true);
+  s.world.restore(0, image);
+  for (const uint32_t machine : {0U, 2U}) {
+    s.world.start(machine);
+    s.settle();
+  }
+  s.expect_service();
+  expect(!s.reports_loss(0), "a node reports a loss although it has never served from its older disk");
+}
+
 const std::map<std::string, void (*)(uint64_t), std::less<>>& disaster_scripts() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> kRuns{
       {"disaster: only region", hold_the_only_region},
       {"disaster: one of two regions", report_a_loss_until_accepted},
       {"disaster: late witness", learn_of_a_loss_late},
       {"disaster: late rollback", learn_of_a_rollback_late},
+      {"disaster: second witness", recover_before_the_second_witness},
       {"disaster: dead replica", recover_without_a_dead_replica},
       {"disaster: all regions", recover_all_regions_at_once},
       {"disaster: dead region", vote_while_recovering},

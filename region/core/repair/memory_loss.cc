@@ -140,9 +140,10 @@ bool Memory::on_witnessed(NodeNumber from, const Witnessed& message) {
 }
 
 // Returns whether the peer has yet to say what it knows of the used disk with which this node has joined.
+// After a recovery, the age of that disk no longer matters.
 bool Memory::is_late_witness(const Peer& peer) const {
-  return peer.local && peer.up && !lost_ && disk_start_ != 0 && !agreed_.contains(peer.node) &&
-         has_feature(peer, Feature::rollback_checks);
+  return peer.local && peer.up && !lost_ && !regaining_done_ && disk_start_ != 0 &&
+         !agreed_.contains(peer.node) && has_feature(peer, Feature::rollback_checks);
 }
 
 // The node has voted without its later writes, so clients may have missed them even if they return now.
