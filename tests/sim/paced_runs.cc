@@ -121,6 +121,21 @@ void late_receipts_are_no_lag(uint64_t seed) {
   });
 }
 
+// The late receipts stop altogether, and the sender counts the receiver as down. The true lag starts only
+// then.
+void missing_receipts_are_no_lag(uint64_t seed) {
+  PacedStage s(seed, 1, distance_ms_of(seed), 1'700);
+  s.expect_no_starving(0, Duration::seconds(20), Duration::seconds(10));
+  s.world.cut(1, 0, false);
+  s.world.link_news(0, 1, false);
+  const Instant cut_at = s.world.now();
+  s.expect_no_starving(0, Duration::seconds(15), Duration::seconds(20), [&] {
+    expect(s.link_of(1)["behind_ms"] < (s.world.now() - cut_at).as_millis() + 900,
+           "updates that have arrived count as lag");
+  });
+  expect(s.link_of(1)["behind_ms"] > 5'000, "the receiver does not know its lag");
+}
+
 // The first region uses 70 % of its direction. The second region overloads the opposite direction, with small
 // or with large values.
 void slow_link_is_busy_both_ways(uint64_t seed) {

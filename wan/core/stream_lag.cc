@@ -42,6 +42,12 @@ std::optional<crdt::Hlc> read_oldest_stamp(const Port& port, PartitionId partiti
   }
   return lowest.empty() ? std::optional(oldest) : std::nullopt;
 }
+
+bool has_further_bits(BytesView bits, BytesView known) {
+  for (size_t i = 0; i < bits.size(); ++i)
+    if ((bits[i] & ~(i < known.size() ? known[i] : 0)) != 0) return true;
+  return false;
+}
 }  // namespace
 
 // Returns a time such that `region` has acknowledged all earlier writes of this region, or nothing. Updates
@@ -164,11 +170,18 @@ void Streams::on(const Shipped& m) {
   const uint64_t since_ms = now_ms - std::min<uint64_t>(now_ms, m.until_ms + kSweepEvery.as_millis());
   ReportedLag& report = reported_lags_[from_];
   if (m.is_partial && report.ms >= std::max(m.lag_ms, kLimitedLagMs)) return;
-  report = {m.lag_ms == Shipped::kUnknownLag ? since_ms : m.lag_ms, now_.monotonic};
-  if (m.sent_until_ms == 0) return;
+  report.ms = m.lag_ms == Shipped::kUnknownLag ? since_ms : m.lag_ms;
+  report.heard = now_.monotonic;
+  // A sender that counts this node as down forgets its parcels, although they have arrived.
+  if (m.sent_until_ms >= report.sent_until_ms || m.is_partial ||
+      has_further_bits(m.partitions, report.partitions) || canary("forgotten_parcels_count_as_lag")) {
+    report.sent_until_ms = m.sent_until_ms;
+    report.partitions = m.partitions;
+  }
+  if (report.sent_until_ms == 0) return;
   // The sender waits for receipts, which may be queued in the opposite direction.
   const auto waited_ms = static_cast<uint64_t>(inbound_.longest_wait(now_.monotonic, from_).as_millis());
-  report.ms = std::min(report.ms, now_ms - std::min(now_ms, m.sent_until_ms) + waited_ms);
+  report.ms = std::min(report.ms, now_ms - std::min(now_ms, report.sent_until_ms) + waited_ms);
 }
 
 // The report of a failed node stops counting once other nodes of its region have had time to take over.

@@ -299,6 +299,8 @@ class Streams final : private MessageHandler {
   struct ReportedLag {
     uint64_t ms = 0;
     Instant heard;
+    uint64_t sent_until_ms = 0;  // This is the highest Shipped::sent_until_ms, which holds for `partitions`.
+    Bytes partitions;
   };
   std::optional<uint64_t> shipped_until_ms(PartitionId partition, RegionId region) const;
   void forget_replaced_senders();
