@@ -17,7 +17,8 @@ PARTS = ("queues are measured", "nodes that are down count", "a majority spans t
          "a region has one time", "a local time is inherited", "only a shared time is inherited", "the earliest guess",
          "the disk refutes guesses", "logged offsets count", "a region's clocks suffice", "a guess does not serve",
          "a guess follows local clocks", "the higher lead shrinks", "an outage keeps the lead",
-         "watermarks wait for the time", "a clock that stays can object", "a stopped clock still objects")
+         "watermarks wait for the time", "a clock that stays can object", "a stopped clock still objects",
+         "a guess skips with all local clocks")
 
 
 @dataclass
@@ -37,7 +38,7 @@ class Node:
     def __init__(self, region: int) -> None:
         self.region, self.time, self.serves = region, Time(), True
         self.clock = self.stamp = self.logged_offset = self.queue = 0
-        self.needed_clocks = sys.maxsize
+        self.needed_clocks = self.needed_local_clocks = sys.maxsize
         self.distrusted: int | None = None
 
 
@@ -93,6 +94,7 @@ class Cluster:
         time, clocks = node.time, self.read_clocks(node, up)
         is_unanimous = clocks.get(time.agreed) == up and self.is_majority(up, up)
         node.needed_clocks = len(up) if is_unanimous else min(max(node.needed_clocks, len(up)), len(self.nodes))
+        node.needed_local_clocks = max(node.needed_local_clocks, sum(one.region == node.region for one in up))
         for target, voters in sorted(clocks.items(), key=lambda item: not self.is_majority(item[1], up)):
             by_cluster = self.is_majority(voters, up)
             by_region = 2 * sum(one.region == node.region for one in voters) > len(self.regions[node.region])
@@ -107,6 +109,8 @@ class Cluster:
                 may_skip &= not any(time.confirmed or one.region == node.region for one in clocks.get(time.agreed, []))
             if time.confirmed and self.has("a stopped clock still objects"):
                 may_skip &= len(up) >= node.needed_clocks
+            if not time.confirmed and self.has("a guess skips with all local clocks"):
+                may_skip &= sum(one.region == node.region for one in voters) >= node.needed_local_clocks
             agreed = target if may_skip else min(target, time.data)
             if agreed != time.agreed:
                 time.shared &= agreed <= time.data
@@ -122,7 +126,7 @@ class Cluster:
             guess = self.guess(node, up)
             if guess is None:
                 return
-            node.time, node.serves = guess, True
+            node.time, node.serves, node.needed_local_clocks = guess, True, 0
             node.distrusted = node.clock if node.clock != guess.agreed else None
         for one in up:
             is_newer = one.serves and one.region == node.region and one.time.version > node.time.version
@@ -210,6 +214,29 @@ def scattered(cluster: Cluster, dice: random.Random) -> None:
     assert not any(cluster.meet(cluster.nodes)), "a region has skipped to a time that none of its clocks shows"
 
 
+def never_agreed(cluster: Cluster, dice: random.Random) -> None:
+    """All clocks differ, and a region has the time of its median clock. That clock joins the later clocks."""
+    local, step = cluster.regions[0], abs(draw_offset(dice))
+    if len(local) == 3:
+        for node, clock in zip(local, (-step, 0, step)):
+            node.clock, node.time.confirmed, node.needed_local_clocks = clock, False, 0
+        cluster.meet(local)
+        local[1].clock = step
+        assert not any(cluster.meet(local) + cluster.meet(local[1:])), "the jump of one clock has moved a data time"
+        local[0].clock = step
+        assert set(cluster.meet(local)) == {step}, "a correction of all clocks has no effect"
+
+
+def lone_heir(cluster: Cluster, dice: random.Random) -> None:
+    """A node has heard no other local clock since its reboot. Its clock jumps with those of the other regions."""
+    node, *absent = cluster.regions[0]
+    if absent:
+        node.time.confirmed, node.needed_local_clocks = False, 0
+        up = [one for one in cluster.nodes if one not in absent]
+        set_clocks(up, abs(draw_offset(dice)))
+        assert cluster.meet(up)[0] == 0, "a minority of a region's clocks has moved its data time"
+
+
 def congestion(cluster: Cluster, dice: random.Random) -> None:
     queue = dice.randint(3, 60)
     for node in cluster.nodes:
@@ -271,7 +298,7 @@ def corrected(cluster: Cluster, dice: random.Random) -> None:
 def first_failure(without: str) -> str:
     for seed in range(300):
         for story in (minority, one_by_one, far_clocks, scattered, congestion, steady_offset, fast_regions, outage,
-                      corrected):
+                      corrected, never_agreed, lone_heir):
             dice = random.Random(seed)
             try:
                 story(Cluster([dice.choice((1, 1, 2, 3, 3, 5)) for _ in range(1 + seed % 3)], without), dice)

@@ -415,6 +415,24 @@ void one_jump_makes_majority(uint64_t seed) {
   stage.expect_session(0);
 }
 
+// The clocks have never agreed, so the region has the time of its median clock. That clock joins the latest
+// clock while a lock is held, and then the node with the earliest clock stops.
+void median_clock_jumps(uint64_t seed) {
+  WorldOptions chosen = ClockStage::single(seed, 1, 3, AfterReboot::asks_region);
+  const auto ahead_ms = static_cast<int64_t>(11'000 + Prng(seed).below(49'000));
+  chosen.clocks_ahead_ms = {-ahead_ms, 0, ahead_ms};
+  ClockStage stage(chosen);
+  stage.expect_lock_lasts(2, [&] { stage.world.clock(1).set_wall_offset(ahead_ms); });
+  expect(stage.status(2)["time_disputed"] == true, "the status hides that most clocks are ahead");
+  stage.expect_lock_lasts(2, [&] { stage.world.kill(0, true); });
+  stage.restart({1}, false);
+  stage.expect_session(1);
+  stage.world.clock(0).set_wall_offset(ahead_ms);
+  stage.world.start(0);
+  expect(stage.wait([&] { return stage.status(2)["time_confirmed"] == true; }),
+         "the time does not follow when all clocks agree");
+}
+
 // The power fails just after a read has found a key expired, and all clocks return with an earlier time.
 void expired_key_stays_expired(uint64_t seed) {
   ClockStage stage(seed, 1, 3);
@@ -450,6 +468,7 @@ constexpr std::array kClockRuns{
     ClockRun{"clocks: slow and fast", slow_and_fast_region},
     ClockRun{"clocks: third decides", third_clock_decides},
     ClockRun{"clocks: new majority", one_jump_makes_majority},
+    ClockRun{"clocks: median jumps", median_clock_jumps},
     ClockRun{"clocks: expired read", expired_key_stays_expired},
     ClockRun{"clocks: missed jump", missed_jump},
     ClockRun{"clocks: moving session", session_from_fast_region},

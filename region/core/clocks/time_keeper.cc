@@ -67,6 +67,7 @@ void TimeKeeper::refresh(Now now, const ClockSurvey& survey, const Situation& si
 void TimeKeeper::choose(const ClockSurvey& survey) {
   const FirstTime first = choose_first_time(survey, now_);
   has_chosen_ = true;
+  needed_local_clocks_ = survey.local_readings();
   agreed_ = first.agreed;
   decision_ = first.decision;
   if (!situation_.may_lead && !first.is_inherited) decision_.lead = {};
@@ -133,21 +134,27 @@ void TimeKeeper::follow_clocks(const ClockSurvey& survey) {
   needed_clocks_ = loyal.of_cluster && loyal.all == heard
                        ? heard
                        : std::min(std::max(needed_clocks_, heard), survey.nodes);
+  needed_local_clocks_ =
+      std::min(std::max(needed_local_clocks_, survey.local_readings()), survey.local_nodes);
   if (loyal.of_cluster) {
     decision_.is_confirmed = true;
     return;
   }
   // The jump of a single clock can complete a new majority, so every clock must have left the old time.
   const bool hears_all = heard >= needed_clocks_ || canary("stopped_clock_consents");
-  const bool is_abandoned = (decision_.is_confirmed ? loyal.all == 0 && hears_all : loyal.local == 0) ||
-                            canary("one_jump_tips_majority");
+  const auto is_abandoned_for = [&](int64_t time) {
+    if (decision_.is_confirmed) return (loyal.all == 0 && hears_all) || canary("one_jump_tips_majority");
+    // A single clock may have shown an unconfirmed time, so its departure from that time proves nothing.
+    return loyal.local == 0 &&
+           (survey.votes_for(time).local >= needed_local_clocks_ || canary("median_clock_moves_time"));
+  };
   std::optional<int64_t> without_majority;
   for (const ClockReading& one : survey.readings) {
     if (one.clock.shows(agreed_)) continue;
     const int64_t time = one.clock.middle();
     const ClockSurvey::Votes votes = survey.votes_for(time, agreed_);
     if (votes.of_cluster)
-      return step_to(survey.refine(time), is_abandoned && votes.of_region &&
+      return step_to(survey.refine(time), is_abandoned_for(time) && votes.of_region &&
                                               (!decision_.is_confirmed || survey.is_unopposed(time)));
     const bool is_unanimous_half = votes.all == survey.running.size() && 2 * votes.all >= survey.nodes;
     const bool is_corrected_guess = votes.of_region && !(distrusted_ && times_agree(time, *distrusted_)) &&
@@ -156,8 +163,8 @@ void TimeKeeper::follow_clocks(const ClockSurvey& survey) {
   }
   if (!without_majority) return;
   const int64_t before = agreed_;
-  step_to(survey.refine(*without_majority),
-          is_abandoned && !decision_.is_confirmed && survey.is_unopposed(*without_majority));
+  step_to(survey.refine(*without_majority), is_abandoned_for(*without_majority) && !decision_.is_confirmed &&
+                                                survey.is_unopposed(*without_majority));
   if (agreed_ < before) decision_.is_confirmed = false;  // No other region may take over this lead.
 }
 
@@ -259,7 +266,10 @@ void TimeKeeper::publish(const ClockSurvey& survey) {
   const TimeBounds reference = has_time_ ? reference_time(survey) : TimeBounds{agreed_, agreed_};
   out.clock_ahead_ms = own - reference.nearest(own);
   out.has_majority = survey.votes_for(reference.middle()).of_cluster;
-  out.is_disputed = !out.has_majority && !do_clocks_roughly_show(survey, agreed_);
+  const bool is_skip_withheld = has_time_ && !decision_.is_confirmed && survey.votes_for(own).of_region &&
+                                own > agreed_ + 2 * AgreedTime::kAgreeMs &&
+                                (out.has_majority || !distrusted_ || !times_agree(own, *distrusted_));
+  out.is_disputed = is_skip_withheld || (!out.has_majority && !do_clocks_roughly_show(survey, agreed_));
   out.apart_ms = 0;
   for (const ClockReading& peer : survey.readings) {
     if (!has_time_ || peer.is_local || !peer.has_time) continue;

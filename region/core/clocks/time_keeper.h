@@ -61,6 +61,9 @@ class TimeKeeper {
   // The most clocks that the node has heard since all of them last showed its time. A skip needs as many, so
   // that a clock does not lose its objection when its node stops.
   size_t needed_clocks_ = SIZE_MAX;
+  // The most clocks of its region that the node has heard since its reboot. An unconfirmed time skips only to
+  // a time that as many local clocks show.
+  size_t needed_local_clocks_ = SIZE_MAX;
   ClockRecord before_boot_;  // the record of an earlier boot of this machine
   Instant imposed_until_{INT64_MIN};
   int64_t suspended_ms_ = 0;

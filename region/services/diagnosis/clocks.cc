@@ -76,7 +76,7 @@ Lines find_disputed_time(const Reports& nodes) {
       std::ranges::find_if(nodes, [](const Json& node) { return node.value("time_disputed", false); });
   if (first == nodes.end()) return {};
   const std::string name = first->value("node", "");
-  return {name + " finds a wrong clock, and hears no majority of clocks that agree; it " +
+  return {name + " finds a wrong clock, and hears no majority of clocks that agree with its time; it " +
               (first->value("time_confirmed", false) ? "counts on from the last agreed time"
                                                      : "has guessed the time, so TTLs may be wrong"),
           "  Correct the clocks, and start the nodes that are down.",
