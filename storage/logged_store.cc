@@ -310,7 +310,8 @@ bool LoggedStore::wants_checkpoint() const {
   if (frozen_) return false;
   if (checkpoints_ < requested_checkpoint_) return true;
   // On a full disk, a checkpoint may free the space of removed rows, and of the log that it covers.
-  if (disk_full_ && (active_.bytes() > 0 || log_bytes > options_.log_segment_bytes)) return true;
+  // Timestamps alone must not use up the last segment before that checkpoint is due.
+  if (disk_full_ && (active_.bytes() > 0 || log_bytes > options_.log_segment_bytes / 4)) return true;
   return active_.bytes() >= checkpoint_due_bytes_ || log_bytes >= checkpoint_due_log_bytes_;
 }
 

@@ -263,6 +263,22 @@ void Replica::remember(KeyState&& key, PlainFields&& fields) {
   std::move(key.totals_.begin(), key.totals_.end(), std::back_inserter(remembered_->rows));
 }
 
+bool Replica::remove_ahead(KeyView key, const DotSet& seen) {
+  if (!scans_.empty() || pull_ || steps_ || !seen.covers(clock_) || clock_.covers(seen)) return false;
+  Delta removal = KeyState(*this, key, KeyState::to_read).remove_all({{}, 1});
+  std::erase_if(removal.parts, is_delete_mark);
+  const auto leaves_row = [](const Part& part) {
+    return part.baseline || !part.baselines.empty() || !part.live.empty();
+  };
+  if (removal.any_part(leaves_row)) return false;
+  const At at = locate(key);
+  remembered_.reset();
+  ahead_.expect(seen, at.leaf);
+  merge_key(at, {clock_}, {{.name = header_row(), .context = 0}, {.name = string_row(), .context = 0}},
+            nullptr);
+  return true;
+}
+
 Result<Mutation> Replica::del(KeyView key, const Dot& dot, Hlc) {
   if (Status checked = check_key(key); !checked) return checked.error();
   KeyState state(*this, key, KeyState::to_write);

@@ -290,6 +290,10 @@ class Replica {
   BytesView pull_cursor() const { return pull_ ? BytesView(pull_->cursor) : BytesView(); }
   // Merges the rows of one chunk (Chunk::units), and leaves the version vector unchanged.
   Status repair(BytesView units);
+  // Removes a key of which the updates in `seen` leave nothing, before those updates arrive. No context is
+  // retained, so the updates must follow before this replica makes an update. Returns false, and changes
+  // nothing, during a sync, and if the removal needs baselines or journal records.
+  bool remove_ahead(KeyView key, const DotSet& seen);
 
  private:
   friend class Draft;  // Draft and KeySnapshot copy the replica's state of one key.

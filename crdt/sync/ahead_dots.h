@@ -31,6 +31,11 @@ class AheadDots {
   // Records dots that the version vector is certain to get. Rows bring their dots in random order, so add()
   // alone would split the set into as many intervals as the partition has rows.
   void expect(const DotSet& dots) { dots_.join(dots); }
+  // Records that the leaf already lacks rows which some of `dots` will remove.
+  void expect(const DotSet& dots, uint32_t leaf) {
+    expect(dots);
+    leaves_.set(leaf);
+  }
   // Records the dots of parts that were merged without advancing the version vector.
   void add(const DotSet& clock, uint32_t leaf, const std::vector<Part>& parts) {
     dots_.subtract(clock);

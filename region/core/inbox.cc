@@ -245,6 +245,13 @@ void Inbox::on(const Compare& m) {
       parts_.upkeep.comparisons().on_sum(from_, sum, *partition);
 }
 
+void Inbox::on(const AskExpired& m) {
+  if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
+    parts_.upkeep.expiry_surveys().answer(from_, *coordinator, m);
+}
+
+void Inbox::on(const ExpiredKeys& m) { parts_.upkeep.expiry_surveys().note_answer(from_, m); }
+
 void Inbox::on(const AskHorizon& m) {
   Coordinator* coordinator = parts_.coordinators.wake(m.partition);
   if (coordinator == nullptr || !coordinator->active()) return;

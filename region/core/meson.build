@@ -30,6 +30,7 @@ region_core_with_canaries = files(
   'coordinator/coordinator_requests.cc',
   'coordinator/fitness.cc',
   'coordinator/incoming_updates.cc',
+  'expiry_surveys.cc',
   'healing/absences.cc',
   'healing/proposer.cc',
   'healing/remedy.cc',

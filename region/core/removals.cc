@@ -1,6 +1,7 @@
 #include "region/core/removals.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
@@ -15,6 +16,9 @@ namespace atolldb::region {
 namespace {
 // A step removes less while clients are waiting, to keep their latency low (tests/bench/expire_million.py).
 constexpr size_t kKeysAStep = 5, kKeysBesideClients = 1;
+// A late step makes up for one key in each such period. More would add to the overload that has delayed it.
+constexpr Duration kLateKeyEvery = Duration::millis(10);
+constexpr size_t kKeysOfPortion = 32;  // The store's room is checked between portions.
 constexpr size_t kBaselinesAStep = 20, kBaselinesBesideClients = 4;
 // Each delete of a collection or counter leaves a baseline, so a step grows with the backlog to keep up.
 constexpr size_t kStepsForBaselineBacklog = 1'000;
@@ -23,11 +27,34 @@ constexpr size_t kHurriedAStep = 50;
 constexpr Duration kRest = Duration::seconds(1);
 // Other replicas check an expired key this much later. By then the coordinator has usually removed the key.
 constexpr uint64_t kFollowsAfterMs = 60'000;
-// Each region waits this much longer than the previous one, so that usually only one region removes a key.
+// Each region checks a key this much later than the previous region. If the key is still there, the region
+// waits for as long as the previous region may need for its rounds of watermarks.
 constexpr uint64_t kTurnMs = 2'000;
+constexpr int64_t kRestsOfTurn = 4;
 
-// Checks a key at a non-coordinator, which removes nothing. Returns when to check the key again, or kNever.
-uint64_t look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
+// Returns how many periods have passed since `last`, up to a bound, and sets `last` to `now`.
+size_t take_periods(Instant& last, Instant now, Duration period) {
+  constexpr int64_t kPeriodsMax = 64;
+  return static_cast<size_t>(std::min((now - std::exchange(last, now)).ns / period.ns, kPeriodsMax));
+}
+
+bool has_any_row(StoreRows& rows, BytesView prefix) {
+  bool found = false;
+  rows.walk_summaries(prefix, crdt::key_end(prefix),
+                      [&found](BytesView, BytesView) { return !(found = true); });
+  return found;
+}
+
+// Checks a key that another node should remove. Returns when to check the key again, or kNever. Returns
+// nothing if the key still needs a removal.
+std::optional<uint64_t> look_at_expired(Partition& partition, KeyView key) {
+  partition.tell_time();
+  const crdt::Expired found = crdt::remove_expired(partition.data(), key, {{}, 1});
+  return found.delta || found.has_marked_layers ? std::nullopt : std::optional(found.next_ms);
+}
+
+// Returns when a follower checks a key again, or kNever.
+uint64_t follow_expired(Partition& partition, KeyView key, uint64_t now_ms) {
   partition.tell_time();
   const crdt::Expired found = crdt::remove_expired(partition.data(), key, {{}, 1});
   // The time is rounded, so that several entries of one key in the expiry index collapse into one.
@@ -45,22 +72,66 @@ uint64_t remove_expired(Coordinator& coordinator, KeyView key, uint64_t up_to_ms
 }
 }  // namespace
 
-bool Removals::step() {
-  if (held_.deadlines.empty()) return false;
-  const uint64_t now_ms = node_.data_time_ms();
+bool Removals::step(const std::function<void(Partition&)>& wake) {
+  size_t unearned = (work_.load.waiting > 0 ? kKeysBesideClients : kKeysAStep) +
+                    take_periods(stepped_, node_.now.monotonic, kLateKeyEvery);
+  const size_t earned = pace_.allowance(held_.deadlines.demand());
+  const size_t work_max = unearned + (canary("removal_has_fixed_rate") ? 0 : earned);
+  size_t work = 0;
   auto at = partitions_.upper_bound(last_);
-  for (size_t i = 0; i < partitions_.size(); ++i, ++at) {
+  for (size_t left = held_.deadlines.empty() ? 0 : partitions_.size(); left > 0 && work < work_max;
+       --left, ++at) {
     if (at == partitions_.end()) at = partitions_.begin();
-    last_ = at->first;
-    const uint64_t first_ms = held_.deadlines.first_of(last_);
-    const bool hurries = first_ms <= now_ms + crdt::kStagedLayerMs && has_full_replica(node_, last_);
-    if (first_ms > now_ms && !hurries) continue;
-    const auto rest = rests_.find(last_);
-    if (rest != rests_.end() && node_.now.monotonic < rest->second) continue;
-    if (step(*at->second, now_ms) || (hurries && hurry_marked_layers(*at->second, now_ms))) return true;
-    rests_[last_] = node_.now.monotonic + kRest;
+    const bool had_unearned = unearned > 0;
+    const size_t done = visit(*at->second, work_max - work, unearned);
+    if (done == 0) continue;
+    if (had_unearned) last_ = at->first;
+    work += done;
+    wake(*at->second);
   }
-  return false;
+  if (work < work_max && node_.store.has_reserve())
+    pace_.rest(held_.deadlines.demand());
+  else
+    pace_.spend(work);
+  return work > 0;
+}
+
+// A partition spends only what its own writes have earned, and the step's `unearned` work. Otherwise each
+// coordinator would remove as many keys as its whole region writes. Returns the work done.
+size_t Removals::visit(Partition& partition, size_t work_max, size_t& unearned) {
+  const uint64_t now_ms = node_.data_time_ms(), first_ms = held_.deadlines.first_of(partition.id);
+  if (first_ms == crdt::kNever) return 0;
+  const uint64_t demand = held_.deadlines.demand_of(partition.id);
+  Progress& progress = progress_[partition.id];
+  if (node_.now.monotonic < progress.rests_until) return 0;
+  const bool hurries = first_ms <= now_ms + crdt::kStagedLayerMs && has_full_replica(node_, partition.id);
+  if (first_ms > now_ms && !hurries) {
+    progress.pace.rest(demand);
+    return 0;
+  }
+  const size_t earned = progress.pace.allowance(demand);
+  work_max = std::min(work_max, earned + unearned);
+  size_t work = 0;
+  while (work < work_max && node_.store.has_reserve() && held_.half_merged.empty() && held_.damaged.empty()) {
+    size_t done = step(partition, now_ms, std::min(work_max - work, kKeysOfPortion));
+    if (done == 0 && hurries && hurry_marked_layers(partition, now_ms)) done = kHurriedAStep;
+    work += done;
+    if (done > 0) continue;
+    progress.rests_until = node_.now.monotonic + rest();
+    progress.pace.rest(demand);
+    break;
+  }
+  progress.pace.spend(work);
+  unearned -= std::min(unearned, work - std::min(work, earned));
+  return work;
+}
+
+// A round of watermarks costs as much as a write in every region, so an overloaded node makes fewer rounds.
+Duration Removals::rest() const {
+  constexpr int64_t kStallsOfRest = 20;
+  const Duration wanted =
+      Duration::millis(node_.has_other_regions() ? kStallsOfRest * work_.load.stall_ms : 0);
+  return std::clamp(wanted, kRest, kRest * 4);
 }
 
 // On a full disk, retired layers must not wait for other regions (rule 84). This function passes through the
@@ -83,7 +154,7 @@ bool Removals::hurry_marked_layers(Partition& partition, uint64_t now_ms) {
 }
 
 // Returns the time up to which all other regions' updates have arrived. Asks lagging regions for watermarks.
-uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_ms) {
+uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_ms, bool may_ask) {
   if (canary("removal_waits_for_nobody")) return now_ms;
   uint64_t out = now_ms;
   for (const topology::Region& region : node_.topology.regions) {
@@ -93,6 +164,7 @@ uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_m
     if (covered_ms >= now_ms) continue;
     if (canary("removal_stops_waiting") && covered_ms != 0 && now_ms - covered_ms > 86'400'000) continue;
     out = std::min(out, covered_ms);
+    if (!may_ask) continue;
     crdt::Hlc& wanted = work_.effects.for_streams().wanted[{partition.id, region.id}];
     wanted = std::max(wanted, crdt::Hlc::from_wall(now_ms));
   }
@@ -137,55 +209,104 @@ uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint6
   return coordinator.watermark().wall_ms();
 }
 
-// Returns false if nothing can be removed from the partition now.
-bool Removals::step(Partition& partition, uint64_t now_ms) {
+// Returns the time up to which no coordinator anywhere can extend a TTL any more.
+uint64_t Removals::safe_until(Partition& partition, Progress& progress, uint64_t now_ms) {
+  const bool may_ask = node_.now.monotonic >= progress.next_question;
+  if (may_ask) progress.next_question = node_.now.monotonic + rest();
+  return std::min(advance_spread(partition, ask_for_watermarks(partition, now_ms, may_ask)),
+                  marked(*partition.coordinator(), partition.id, now_ms));
+}
+
+// Returns false if this region takes over, because no earlier region has removed the entry's key in time.
+// Watermarks measure that time, so a removal that is delayed on its link is not repeated.
+bool Removals::await_earlier_region(Partition& partition, const DeadlineIndex::Due& entry, uint64_t now_ms) {
+  Progress& progress = progress_[partition.id];
+  if (std::exchange(progress.awaited, entry.name) != entry.name) {
+    const int64_t turn = raw(topology::position_in_file(node_.topology, node_.region));
+    progress.awaited_until_ms = now_ms + static_cast<uint64_t>((rest() * (turn * kRestsOfTurn)).as_millis());
+  }
+  if (now_ms < progress.awaited_until_ms) return true;
+  if (safe_until(partition, progress, now_ms) < entry.at_ms ||
+      ask_for_watermarks(partition, now_ms, false) < progress.awaited_until_ms)
+    return true;
+  progress.taken_over_ms = progress.awaited_until_ms;
+  return false;
+}
+
+// Returns the work done, which is 0 if nothing can be removed from the partition now.
+size_t Removals::step(Partition& partition, uint64_t now_ms, size_t work_max) {
   Coordinator* coordinator = partition.coordinator();
-  if (coordinator != nullptr && (!coordinator->active() || coordinator->deposed())) return false;
   // A region that is still being added, or is closed for removal, must issue no updates.
-  if (coordinator != nullptr && !node_.region_serves()) return false;
-  const RegionId turn = topology::position_in_file(node_.topology, node_.region);
-  const uint64_t later = coordinator == nullptr ? kFollowsAfterMs : raw(turn) * kTurnMs;
-  uint64_t up_to = now_ms - std::min(now_ms, later);
-  if (held_.deadlines.first_of(partition.id) > up_to) return false;
-  if (coordinator != nullptr)
-    up_to = std::min({up_to, advance_spread(partition, ask_for_watermarks(partition, now_ms)),
-                      marked(*coordinator, partition.id, now_ms)});
+  if (coordinator != nullptr && (!coordinator->active() || coordinator->deposed() || !node_.region_serves() ||
+                                 !coordinator->term().has_few_uncommitted(2)))
+    return 0;
+  // A full follower keeps its entries in place for ExpirySurveys.
+  if (coordinator == nullptr && reports_full_disk(node_)) return 0;
+  const uint64_t turn = raw(topology::position_in_file(node_.topology, node_.region));
+  const uint64_t first_ms = held_.deadlines.first_of(partition.id);
+  uint64_t up_to = now_ms - std::min(now_ms, coordinator == nullptr ? kFollowsAfterMs : turn * kTurnMs);
+  if (first_ms > up_to) return 0;
+  Progress& progress = progress_[partition.id];
+  const bool is_first = turn == 0 || has_full_replica(node_, partition.id) || canary("every_region_removes");
+  const bool removes =
+      coordinator != nullptr && (is_first || first_ms <= std::max<uint64_t>(progress.taken_over_ms, 1));
+  if (removes)
+    up_to =
+        std::min({up_to, safe_until(partition, progress, now_ms), is_first ? up_to : progress.taken_over_ms});
   if (work_.key_observer != nullptr) up_to = std::min(up_to, work_.key_observer->expiries_seen_ms(partition));
   // A key that has expired and been rewritten too often is indexed at time 1, so that it is trimmed at once.
   up_to = std::max<uint64_t>(up_to, 1);
-  const auto due =
-      held_.deadlines.due(partition.id, up_to, work_.load.waiting > 0 ? kKeysBesideClients : kKeysAStep);
+  const auto next_look = [&](const DeadlineIndex::Due& one) -> std::optional<uint64_t> {
+    if (!removes && !has_any_row(partition.rows(), one.prefix)) return crdt::kNever;
+    const std::optional<Key> key = crdt::find_key(partition.rows(), one.prefix);
+    if (!key)
+      return crdt::has_lost_name(partition.rows(), one.prefix) ? now_ms + kFollowsAfterMs : crdt::kNever;
+    if (coordinator == nullptr) return follow_expired(partition, *key, now_ms);
+    if (!removes) return look_at_expired(partition, *key);
+    return remove_expired(*coordinator, *key, one.at_ms <= 1 ? 1 : up_to, now_ms);
+  };
+  size_t work = 0;
   storage::Batch batch;
-  for (const DeadlineIndex::Due& one : due) {
-    uint64_t next = crdt::kNever;
-    if (const std::optional<Key> key = crdt::find_key(partition.rows(), one.prefix))
-      next = coordinator != nullptr ? remove_expired(*coordinator, *key, one.at_ms <= 1 ? 1 : up_to, now_ms)
-                                    : look_at_expired(partition, *key, now_ms);
-    else if (crdt::has_lost_name(partition.rows(), one.prefix))
-      next = now_ms + kFollowsAfterMs;
+  std::vector<std::pair<Bytes, uint64_t>> again;
+  for (DeadlineIndex::Due& one : held_.deadlines.due(partition.id, up_to, work_max)) {
+    const uint64_t erased = held_.rows.rows_erased();
+    const bool may_go_on = work < work_max && held_.half_merged.empty() && node_.store.has_reserve();
+    const std::optional<uint64_t> next = may_go_on ? next_look(one) : std::nullopt;
     if (held_.damaged.contains(partition.id)) {
       // The step's index changes were not stored, so the expiry index is read from the store again.
       held_.deadlines.reload(partition.id);
-      return false;
+      return 0;
     }
-    batch.meta.push_back({one.name, std::nullopt});
-    if (next != crdt::kNever) held_.deadlines.note(one.prefix, next);
+    if (!next) {
+      held_.deadlines.put_back(one);
+      if (may_go_on && !await_earlier_region(partition, one, now_ms)) ++work;
+      break;
+    }
+    work += 1 + (held_.rows.rows_erased() - erased) / StoreRows::kRowsOfRemoval;
+    batch.meta.push_back({std::move(one.name), std::nullopt});
+    if (*next != crdt::kNever) again.emplace_back(std::move(one.prefix), *next);
   }
+  // A new entry may have the name of an erased entry, so it has to be written after the erasures.
+  for (const auto& [prefix, at_ms] : again) held_.deadlines.note(prefix, at_ms);
   held_.deadlines.drain(batch);
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
-  return !due.empty();
+  return work;
 }
 
 bool Removals::drop_baselines() {
   if (held_.old_baselines.size() == 0) return false;
   if (node_.now.monotonic >= next_horizons_) ask_for_horizons();
   const size_t rows_max = std::max(work_.load.waiting > 0 ? kBaselinesBesideClients : kBaselinesAStep,
-                                   held_.old_baselines.size() / kStepsForBaselineBacklog);
+                                   held_.old_baselines.size() / kStepsForBaselineBacklog) *
+                          std::max<size_t>(take_periods(dropped_, node_.now.monotonic, kEvery), 1);
   size_t left = rows_max;
   for (const PartitionId id : held_.old_baselines.partitions()) {
-    const auto rows = held_.old_baselines.take(id, left);
-    if (!rows.empty() && !partitions_.at(id)->drop_baselines(rows)) return false;
-    left -= rows.size();
+    while (left > 0 && node_.store.has_reserve()) {
+      const auto rows = held_.old_baselines.take(id, std::min(left, kKeysOfPortion));
+      if (rows.empty()) break;
+      if (!partitions_.at(id)->drop_baselines(rows)) return false;
+      left -= rows.size();
+    }
     if (left == 0) break;
   }
   return left < rows_max;

@@ -9,7 +9,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kForgetASecond = 20'000;
-constexpr size_t kForgetATick = 2'000;
+constexpr size_t kForgetAtOnce = 2'000;
 constexpr size_t kIndexLooksATick = 64, kIndexRowsATick = 512;
 constexpr size_t kTrimmedATick = 256;  // The unit is a block of a change index.
 constexpr uint64_t kFeedHourMs = 3'600'000;
@@ -47,6 +47,7 @@ void Upkeep::tick() {
   scrub_.tick();
   comparisons_.tick();
   work_.kept_replies.expire(node_.now.monotonic);
+  if (knows_its_data()) expiry_surveys_.tick(wake_);
   index_conflicts();
   spill_snapshots();
   if (node_.topology.feed_hours != 0) trim_changes();
@@ -101,24 +102,31 @@ void Upkeep::trim_changes() {
 
 // Finds the partitions that are deleting a large collection in steps, also if that began before a restart.
 void Upkeep::look_for_sweeps() {
+  if (sweeping_.empty()) sweep_pace_.rest(held_.rows.rows_written());
   for (const auto& [id, partition] : partitions_)
     if (partition->data().sweeping()) sweeping_.insert(id);
   if (!sweeping_.empty()) next_sweep_ = std::min(next_sweep_, node_.now.monotonic);
 }
 
-// Erases one batch of rows of a deleted collection, and serves the partitions round robin. Erasures fill the
-// memtable, so the speed of checkpoints limits the speed of the deletion.
+// Erases rows of deleted collections, and serves the partitions round robin. Erasures fill the memtable, so
+// the speed of checkpoints limits all batches except those that keep pace with new rows (rule 104).
 void Upkeep::sweep() {
   next_sweep_ = sweeping_.empty() ? Instant::never() : node_.now.monotonic + kSweepEvery;
   if (sweeping_.empty() || !knows_its_data() || !node_.store.has_reserve()) return;
-  if (make_room_() && swept_in_checkpoint_ >= kSweptInCheckpointMax) return;
-  auto at = sweeping_.upper_bound(swept_);
-  if (at == sweeping_.end()) at = sweeping_.begin();
-  swept_ = *at;
-  Partition& partition = *partitions_.at(swept_);
-  if (partition.data().sweeping() && partition.sweep(node_.clears.rows_a_step))
-    swept_in_checkpoint_ += node_.clears.rows_a_step;
-  if (!partition.data().sweeping()) sweeping_.erase(swept_);
+  const size_t rows = node_.clears.rows_a_step;
+  const bool is_limited = make_room_() && swept_in_checkpoint_ >= kSweptInCheckpointMax;
+  size_t batches =
+      std::max<size_t>(sweep_pace_.allowance(held_.rows.rows_written()) / rows, is_limited ? 0 : 1);
+  if (sweep_pace_.is_behind()) batches *= 4;
+  for (; batches > 0 && !sweeping_.empty() && knows_its_data() && node_.store.has_reserve(); --batches) {
+    auto at = sweeping_.upper_bound(swept_);
+    if (at == sweeping_.end()) at = sweeping_.begin();
+    swept_ = *at;
+    Partition& partition = *partitions_.at(swept_);
+    if (partition.data().sweeping() && partition.sweep(rows)) swept_in_checkpoint_ += rows;
+    if (!partition.data().sweeping()) sweeping_.erase(swept_);
+    sweep_pace_.spend(rows);
+  }
 }
 
 // Runs one step of removing expired data. If nothing was due, the next tick checks again. The next step is
@@ -126,12 +134,13 @@ void Upkeep::sweep() {
 void Upkeep::remove_expired() {
   const Instant now = node_.now.monotonic,
                 due = std::min(std::exchange(next_removal_, Instant::never()), now);
-  if (!knows_its_data() || !node_.store.has_reserve() || !held_.half_merged.empty()) return;
-  const bool removed = removals_.step();
-  if (removed) wake_(*partitions_.at(removals_.last()));
+  const bool may_run = knows_its_data() && held_.half_merged.empty();
+  const bool removed = may_run && node_.store.has_reserve() && removals_.step(wake_);
+  work_.load.is_expiry_behind = may_run && removals_.is_behind() && !node_.store.disk_full();
+  if (!may_run || !node_.store.has_reserve()) return;
   const bool all_whole = held_.half_merged.empty();  // A large removal is merged in steps, too.
   const bool dropped = all_whole && removals_.drop_baselines();
-  const bool stripped = all_whole && removals_.strip_retired();
+  const bool stripped = all_whole && node_.store.has_reserve() && removals_.strip_retired();
   if (removed || dropped || stripped)
     next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
 }
@@ -181,15 +190,14 @@ void Upkeep::forget_old_ids(storage::Batch& batch) {
 
 // Above a million request ids, the partition with the most drops its oldest ids faster than new ids arrive.
 void Upkeep::forget_surplus_ids() {
-  if (work_.load.ids <= RequestIds::kCountMax || node_.own.joining || !node_.store.has_room()) return;
-  const auto most =
-      std::max_element(partitions_.begin(), partitions_.end(), [](const auto& a, const auto& b) {
-        return a.second->request_ids.count() < b.second->request_ids.count();
-      });
-  storage::Batch batch;
-  const uint64_t surplus = work_.load.ids - RequestIds::kCountMax;
-  most->second->request_ids.forget_oldest(std::min<uint64_t>(surplus, kForgetATick), batch);
-  if (!batch.empty()) journal_.commit(std::move(batch));
+  const auto count_of = [](const auto& one) { return one.second->request_ids.count(); };
+  while (work_.load.ids > RequestIds::kCountMax && !node_.own.joining && node_.store.has_reserve()) {
+    storage::Batch batch;
+    const uint64_t surplus = work_.load.ids - RequestIds::kCountMax;
+    RequestIds& most = std::ranges::max_element(partitions_, {}, count_of)->second->request_ids;
+    if (most.forget_oldest(std::min<uint64_t>(surplus, kForgetAtOnce), batch) == 0) return;
+    journal_.commit_from_reserve(std::move(batch));
+  }
 }
 
 }  // namespace atolldb::region

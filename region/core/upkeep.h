@@ -6,6 +6,7 @@
 #include <functional>
 #include <set>
 
+#include "region/core/expiry_surveys.h"
 #include "region/core/removals.h"
 #include "region/core/repair/comparisons.h"
 #include "region/core/repair/scrub.h"
@@ -29,6 +30,7 @@ class Upkeep {
         make_room_(std::move(make_room)),
         wake_(std::move(wake)),
         removals_(node, work, journal, held, partitions),
+        expiry_surveys_(node, work, journal, held, partitions),
         scrub_(node, work, journal, held, partitions),
         comparisons_(node, work, journal, held, partitions) {}
 
@@ -44,6 +46,7 @@ class Upkeep {
   void forget_surplus_ids();
 
   void note_checkpoint() { swept_in_checkpoint_ = 0; }
+  ExpirySurveys& expiry_surveys() { return expiry_surveys_; }
   Scrub& scrub() { return scrub_; }
   Comparisons& comparisons() { return comparisons_; }
 
@@ -68,6 +71,7 @@ class Upkeep {
   Instant next_survey_{INT64_MIN};
   Instant next_sweep_ = Instant::never();
   std::set<PartitionId> sweeping_;
+  CleanupPace sweep_pace_;
   PartitionId swept_{};             // last; the next one in the order is due
   size_t swept_in_checkpoint_ = 0;  // rows, since the one that runs began
   PartitionId indexed_{};           // whose index of conflicts is looked at next
@@ -76,6 +80,7 @@ class Upkeep {
   PartitionId counted_{};  // whose collections were counted last
   Removals removals_;
   Instant next_removal_;
+  ExpirySurveys expiry_surveys_;
   Scrub scrub_;
   Comparisons comparisons_;
 };

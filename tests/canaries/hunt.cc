@@ -10,6 +10,7 @@
 #include "tests/crdt/stream_history.h"
 #include "tests/sim/absence_runs.h"
 #include "tests/sim/backlog_runs.h"
+#include "tests/sim/cleanup_runs.h"
 #include "tests/sim/clock_runs.h"
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/count_runs.h"
@@ -275,6 +276,10 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("weak: ")) {
     const auto wrong = sim::run_weak(where, seed);
     return wrong ? Catch{"weak", *wrong} : Catch{};
+  }
+  if (where.starts_with("cleanup: ")) {
+    const auto wrong = sim::run_cleanup(where, seed);
+    return wrong ? Catch{"cleanup", *wrong} : Catch{};
   }
   if (where.starts_with("clocks: ")) {
     const auto wrong = sim::run_clocks(where, seed);

@@ -71,6 +71,8 @@ class PeerEcho final : public region::MessageHandler {
   void on(const region::Handover& m) override { add(m); }
   void on(const region::SendAgain& m) override { add(m); }
   void on(const region::ProgressLost& m) override { add(m); }
+  void on(const region::AskExpired& m) override { add(m); }
+  void on(const region::ExpiredKeys& m) override { add(m); }
   void on(const region::AskHorizon& m) override { add(m); }
   void on(const region::Horizon& m) override { add(m); }
   void on(const region::Raise& m) override { add(m); }

@@ -1,5 +1,6 @@
 // When keys have to be there, and when they have to be gone: the checkers of deadlines and of availability.
 
+#include "tests/sim/cleanup_runs.h"
 #include "tests/sim/clock_runs.h"
 #include "tests/sim/expiry_runs.h"
 #include "tests/sim/notification_runs.h"
@@ -188,6 +189,12 @@ TEST_CASE("clocks: some or all are wrong, TTLs follow the real time (rule 67)", 
   const std::string name = GENERATE(from_range(clock_runs()));
   INFO(name);
   CHECK(run_clocks(name, 1).value_or("") == "");
+}
+
+TEST_CASE("cleanup: heavy loads and full disks, stored data stays bounded (rules 104 to 106)", "[sim]") {
+  const std::string name = GENERATE(from_range(cleanup_runs()));
+  INFO(name);
+  CHECK(run_cleanup(name, 1).value_or("") == "");
 }
 
 TEST_CASE("notifications: failovers and cuts, no event is false or repeated (rule 60)", "[sim]") {

@@ -5,6 +5,7 @@
 #include <iostream>
 
 #include "tests/command_line.h"
+#include "tests/sim/cleanup_runs.h"
 #include "tests/sim/clock_runs.h"
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/disaster_runs.h"
@@ -107,6 +108,8 @@ int repeat_failover(const Call& call, Seeds seeds) {
   if (call.failover.starts_with("wait: ")) std::tie(names, run_named) = std::pair(&wait_runs, &run_wait);
   if (call.failover.starts_with("commit: "))
     std::tie(names, run_named) = std::pair(&commit_runs, &run_commit);
+  if (call.failover.starts_with("cleanup: "))
+    std::tie(names, run_named) = std::pair(&cleanup_runs, &run_cleanup);
   if (call.failover.starts_with("clocks: ")) std::tie(names, run_named) = std::pair(&clock_runs, &run_clocks);
   if (call.failover.starts_with("disaster: "))
     std::tie(names, run_named) = std::pair(&disaster_runs, &run_disaster);

@@ -472,9 +472,7 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
   constexpr uint64_t kSoonMs = 1'000, kLaterMs = 60'000;
   crdt::Replica& data = term_.partition.data();
   const crdt::Hlc stamp = term_.next_stamp();
-  if (term_.partition.conditional.waits_for(key) || term_.partition.conditional.has_inherited(key) ||
-      !term_.may_enter() || data.is_half_merged(key))
-    return stamp.wall_ms() + kSoonMs;
+  if (!term_.may_enter()) return stamp.wall_ms() + kSoonMs;
   const Dot dot = term_.next_dot();
   data.set_origin(origin_of(term_.node));
   data.set_time(covered_ms);

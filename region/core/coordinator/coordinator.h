@@ -64,6 +64,8 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Removes the values of the key that had expired by `covered_ms`. Returns when to look at the key again, or
   // crdt::kNever. Requires: active().
   uint64_t remove_expired(KeyView key, uint64_t covered_ms);
+  // Returns whether a draft, a pending write or a merge in steps may still change the key.
+  bool is_in_use(KeyView key) const;
   KeyScheduler& scheduler() { return scheduler_; }
   const ReadPath& reads() const { return reads_; }
   IncomingUpdates& incoming() { return incoming_; }
@@ -124,6 +126,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Asks for a watermark of this region, as Watermarks::want() does.
   bool want_watermark(crdt::Hlc at_least, bool entered);
   crdt::Hlc watermark() const { return watermarks_->latest(); }
+  crdt::Hlc raised_stamp() const { return watermarks_->raised(); }
   // No earlier coordinator has committed an update or made a watermark after this timestamp. Requires:
   // active().
   crdt::Hlc inherited_stamp() const { return inherited_stamp_; }

@@ -128,10 +128,15 @@ void Coordinator::resign(const char* why) {
   session_waits_.return_all();
 }
 
-uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
+bool Coordinator::is_in_use(KeyView key) const {
   const KeyLocks& locks = scheduler_.waits().locks();
-  const bool has_draft = locks.is_in_transaction(key) || locks.is_held(key);
-  return has_draft ? term_.next_stamp().wall_ms() + 1'000 : writes_.remove_expired(key, covered_ms);
+  const Partition& partition = term_.partition;
+  return locks.is_in_transaction(key) || locks.is_held(key) || partition.conditional.waits_for(key) ||
+         partition.conditional.has_inherited(key) || partition.data().is_half_merged(key);
+}
+
+uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
+  return is_in_use(key) ? term_.next_stamp().wall_ms() + 1'000 : writes_.remove_expired(key, covered_ms);
 }
 
 // -- Sessions

@@ -84,6 +84,8 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(29, hearing, Hearing)             \
   X(30, ask_horizon, AskHorizon)      \
   X(31, horizon, Horizon)             \
+  X(192, ask_expired, AskExpired)     \
+  X(193, expired_keys, ExpiredKeys)   \
   X(128, revised, Revised)            \
   X(129, compare, Compare)            \
   X(190, ask_fold, AskFold)           \
@@ -377,6 +379,23 @@ struct Raised {  // Confirms that the replica has logged the Raise.
   crdt::Hlc stamp;
   void fields(auto& io) { io(partition, epoch, stamp); }
 };
+// A node whose partition has a full disk asks a coordinator which of these keys it may remove (rule 105).
+struct AskExpired {
+  PartitionId partition{};
+  uint64_t until_ms = 0;
+  std::vector<Key> keys;
+  void fields(auto& io) { io(partition, until_ms, keys); }
+};
+// Answers AskExpired. To another region: nothing of these keys lasts beyond `until_ms` at the sender. To a
+// follower: the `committed` updates have left no value and no timer of these keys.
+struct ExpiredKeys {
+  PartitionId partition{};
+  uint64_t until_ms = 0;
+  std::vector<Key> keys;
+  crdt::DotSet committed;
+  void fields(auto& io) { io(partition, until_ms, keys, committed); }
+};
+
 // Asks another region's coordinator which updates its region has issued without having seen `seen`. The
 // answers tell when the records of deleted counter totals (baselines) can be dropped (horizons.h).
 struct AskHorizon {

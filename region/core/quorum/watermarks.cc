@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/ensure.h"
+#include "region/core/state/cut_off.h"
 
 namespace atolldb::region {
 
@@ -82,8 +83,18 @@ void Watermarks::complete() {
   if (latest_ < wanted_ && !making_) begin();
 }
 
+// Updates that full replicas have refused commit only after expired keys are gone. Reads and removals of
+// other keys therefore go on with the logged timestamp alone (rule 105).
+void Watermarks::retry() {
+  ask();
+  if (!is_raised() || !has_full_replica(term_.node, term_.partition.id)) return;
+  raised_ = making_->stamp;
+  if (raised_ < wanted_) making_.reset();
+  made_(raised_);
+}
+
 void Watermarks::tick() {
-  if (making_ && term_.now() - making_->asked > kRaiseEvery + term_.node.peers.distance()) ask();
+  if (making_ && term_.now() - making_->asked > kRaiseEvery + term_.node.peers.distance()) retry();
   if (!making_ && latest_ < wanted_) begin();
 }
 

@@ -2,6 +2,7 @@
 // Makes watermarks for sessions that move to another region (docs/internals/replication.md, rule 18). A
 // watermark is a timestamp up to which all updates are committed. All later updates get higher timestamps.
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <set>
@@ -14,13 +15,15 @@ namespace atolldb::region {
 
 class Watermarks : public std::enable_shared_from_this<Watermarks> {
  public:
-  // `made` is called with each new watermark.
+  // `made` is called with each new value of raised().
   Watermarks(Term& term, std::function<void(crdt::Hlc)>&& made) : term_(term), made_(std::move(made)) {}
 
   // Makes latest() rise to `at_least` or above. If `entered` is set, the watermark also covers all updates
   // that the partition has so far. Returns false if `at_least` is further ahead than clock skew allows.
   bool want(crdt::Hlc at_least, bool entered);
   crdt::Hlc latest() const { return latest_; }
+  // W logs have this timestamp. It exceeds latest() only if full disks keep earlier updates from committing.
+  crdt::Hlc raised() const { return std::max(raised_, latest_); }
   bool idle() const { return !making_ && wanted_ <= latest_; }
 
   void handle_raised(NodeNumber from, const Raised& raised);
@@ -42,11 +45,12 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
 
   void begin();
   void ask();
+  void retry();
   bool is_raised() const;  // Returns whether W logs have the timestamp.
 
   Term& term_;
   const std::function<void(crdt::Hlc)> made_;
-  crdt::Hlc latest_, wanted_;
+  crdt::Hlc latest_, wanted_, raised_;
   std::unique_ptr<Making> making_;
 };
 

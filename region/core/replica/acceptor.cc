@@ -331,7 +331,7 @@ void Acceptor::raise(NodeNumber from, const Raise& m) {
   if (standing_ != Standing::vote) return;
   if (refuse_if_outdated(from, m.epoch)) return;
   partition_.epochs.hear(m.epoch);
-  if (!store_.has_room()) return;
+  if (!store_.has_reserve()) return;
   if (partition_.promised() < m.epoch) partition_.promise(m.epoch);
   if (!partition_.log_stamp(m.stamp)) return;
   out_.send_when(store_.log_end(), from, Raised{partition_.id, m.epoch, m.stamp});

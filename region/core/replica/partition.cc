@@ -161,8 +161,9 @@ bool Partition::secure_space(size_t bytes) {
 
 bool Partition::log_stamp(crdt::Hlc to) {
   if (logged_stamp_ < to) {
-    if (!node_.store.has_room()) return false;
-    journal_.commit({.records = {to_bytes(StampRecord{id, to})}});
+    if (!(canary("full_disk_logs_no_stamp") ? node_.store.has_room() : node_.store.has_reserve()))
+      return false;
+    journal_.commit_from_reserve({.records = {to_bytes(StampRecord{id, to})}});
     logged_stamp_ = to;
   }
   raise_stamp(to);

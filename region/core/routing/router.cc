@@ -297,6 +297,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     return Placed::no_room;
   if (!reads && work_.disk_shares.peers_throttle(node_, coordinator.term().quorum.members()) && !job.to.weak)
     return Placed::no_room;
+  if (!reads && work_.load.is_expiry_behind && wanted == storage::Room::plenty) return Placed::no_room;
   if (reads && work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes()) &&
       (job.parked_for == Placed::answers ||
        !has_small_reply(node_, *partitions_.peek(job.partition), job.request))) {

@@ -45,6 +45,17 @@ void DeadlineIndex::note(BytesView prefix, uint64_t at_ms) {
   noted_.push_back(std::move(name));
 }
 
+void DeadlineIndex::put_back(const Due& entry) {
+  const auto [first, is_new] = first_.try_emplace(crdt::partition_of(entry.prefix));
+  if (is_new || entry.name < first->second.name) first->second = {entry.at_ms, entry.name};
+}
+
+void DeadlineIndex::add_demand(PartitionId partition) {
+  if (demands_.size() <= raw(partition)) demands_.resize(size_t{raw(partition)} + 1);
+  ++demands_[raw(partition)];
+  ++demand_;
+}
+
 void DeadlineIndex::drain(storage::Batch& batch) {
   for (Bytes& name : noted_) batch.meta.push_back({std::move(name), Bytes()});
   noted_.clear();

@@ -28,6 +28,11 @@ class DeadlineIndex {
   // A time at or before that of the partition's first entry, or crdt::kNever if it has none.
   uint64_t first_of(PartitionId partition) const;
 
+  // Counts the keys and items with TTLs that were written, in units of one key's removal (CleanupPace).
+  void add_demand(PartitionId partition);
+  uint64_t demand() const { return demand_; }
+  uint64_t demand_of(PartitionId id) const { return raw(id) < demands_.size() ? demands_[raw(id)] : 0; }
+
   bool empty() const { return first_.empty(); }
 
   struct Due {
@@ -40,12 +45,16 @@ class DeadlineIndex {
   std::vector<Due> behind(PartitionId partition, BytesView after, size_t entries_max) const;
   // The first entries up to that time, at most so many. Without any, first_of() is exact afterwards.
   std::vector<Due> due(PartitionId partition, uint64_t up_to_ms, size_t entries_max);
+  // Makes due() return this entry and the later ones again. The caller has not erased them.
+  void put_back(const Due& entry);
   // How many there are up to that time, counted up to `entries_max`.
   size_t count_due(PartitionId partition, uint64_t up_to_ms, size_t entries_max) const;
 
  private:
   storage::Store& store_;
   std::vector<Bytes> noted_;
+  uint64_t demand_ = 0;
+  std::vector<uint64_t> demands_;  // by partition
   // At or before a partition's first entry. Walks begin there, and not at the names of all that has been
   // removed.
   struct First {

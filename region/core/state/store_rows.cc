@@ -90,11 +90,25 @@ void StoreRows::write(crdt::PlainRow&& row, storage::Batch& batch) {
   ensure(pending_.empty(), "a row that is written alone has nothing before it");
   snapshots_.before_change(row.key);
   deadlines_.drain(batch);
+  if (crdt::is_dated(row.row)) deadlines_.add_demand(crdt::partition_of(row.key));
   batch.rows.push_back({std::move(row.key), std::move(row.row), false});
 }
 
 void StoreRows::drain(storage::Batch& batch) {
   deadlines_.drain(batch);
+  BytesView previous;  // the prefix of the latest key that has a TTL
+  uint64_t rows_of_key = 0;
+  for (const auto& [row_key, change] : pending_) {
+    ++(change.value ? rows_written_ : rows_erased_);
+    if (!change.value || change.value->size() < 2 || !crdt::is_dated(*change.value)) continue;
+    if (previous.empty() || !row_key.starts_with(previous)) {
+      const std::optional<crdt::RowKeyParts> parts = crdt::parse_row_key(row_key);
+      if (!parts) continue;
+      previous = parts->prefix;
+      rows_of_key = 0;
+    }
+    if (rows_of_key++ % kRowsOfRemoval == 0) deadlines_.add_demand(crdt::partition_of(row_key));
+  }
   while (!pending_.empty()) {
     auto node = pending_.extract(pending_.begin());
     crdt::RowChange& change = node.mapped();

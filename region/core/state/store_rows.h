@@ -46,6 +46,11 @@ class StoreRows final : public crdt::IndexedRows {
   void note_late(size_t items) override { late_items_ += items; }
   uint64_t late_items() const { return late_items_; }
 
+  // These count the changes since the process began. So many rows cost as much to remove as one key.
+  static constexpr uint64_t kRowsOfRemoval = 16;
+  uint64_t rows_written() const { return rows_written_; }
+  uint64_t rows_erased() const { return rows_erased_; }
+
   DumpSnapshots& snapshots() { return snapshots_; }
 
   // Moves the buffered changes into `batch`.
@@ -58,7 +63,7 @@ class StoreRows final : public crdt::IndexedRows {
   DeadlineIndex& deadlines_;
   OldBaselines& old_baselines_;
   crdt::ChangedRows pending_;
-  uint64_t late_items_ = 0;
+  uint64_t late_items_ = 0, rows_written_ = 0, rows_erased_ = 0;
   DumpSnapshots snapshots_{store_};
   std::set<PartitionId>& damaged_;
 };

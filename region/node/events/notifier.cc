@@ -224,14 +224,17 @@ void Notifier::handle_tick() {
   });
   warn_of_silent_subscriptions();
   const region::Partitions& all = node_.partitions();
+  const uint64_t demand = node_.state().held.deadlines.demand();
+  const size_t entries_max = kDueEntriesAStep + due_pace_.allowance(demand);
   size_t handled = 0;
   auto at = all.upper_bound(last_stepped_);
-  for (size_t left = all.size(); left > 0 && handled < kDueEntriesAStep; --left, ++at) {
+  for (size_t left = all.size(); left > 0 && handled < entries_max; --left, ++at) {
     if (at == all.end()) at = all.begin();
     last_stepped_ = at->first;
-    if (Led* led = follow_term(at->first)) handled += report_due(*led, kDueEntriesAStep - handled);
+    if (Led* led = follow_term(at->first)) handled += report_due(*led, entries_max - handled);
   }
-  next_step_ = now + (handled >= kDueEntriesAStep ? kBusyDueStepEvery : kDueStepEvery);
+  handled >= entries_max ? due_pace_.spend(handled) : due_pace_.rest(demand);
+  next_step_ = now + (handled >= entries_max ? kBusyDueStepEvery : kDueStepEvery);
 }
 
 size_t Notifier::report_due(Led& led, size_t entries_max) {

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "region/core/node.h"
+#include "region/core/state/cleanup_pace.h"
 #include "region/core/state/key_observer.h"
 #include "region/node/events/event_handover.h"
 #include "region/node/events/key_change.h"
@@ -127,6 +128,7 @@ class Notifier final : public region::KeyObserver {
   region::Node& node_;
   pubsub::Broker& broker_;
   uint64_t since_ms_ = 0;  // The region has had subscribers since this time.
+  region::CleanupPace due_pace_;
   Instant next_step_ = Instant::never();
   std::map<PartitionId, Led> led_;
   std::map<PartitionId, Succession> successions_;

@@ -1,0 +1,159 @@
+#include "tests/sim/cleanup_runs.h"
+
+#include <algorithm>
+#include <array>
+
+#include "tests/sim/stage.h"
+
+namespace atolldb::sim {
+namespace {
+
+using region::Op;
+
+class CleanupStage : public Stage {
+ public:
+  using Stage::Stage;
+
+  static WorldOptions small_disks(uint64_t seed, uint32_t regions, uint32_t nodes) {
+    WorldOptions out = options(seed, regions, nodes);
+    out.by_slots = true;
+    out.disk.memtable_bytes = 256U << 10;
+    return out;
+  }
+  static region::Request request(Op op, const Key& key, uint64_t ttl_ms = 0, size_t value_bytes = 0) {
+    region::Request out{.op = op, .key = key, .value = Bytes(value_bytes, 'v')};
+    if (ttl_ms > 0) out.expiry = {region::Expiry::Kind::in, ttl_ms};
+    return out;
+  }
+  static Bytes page(size_t number) { return "page:" + std::to_string(number); }
+
+  void start(uint32_t machine, region::Request&& write) {
+    ++started;
+    world.request(machine, std::move(write), [this](const region::Response* response) {
+      if (response != nullptr && response->outcome == region::Outcome::done) ++done;
+    });
+  }
+  void write_pages(uint32_t machine, size_t count, uint64_t ttl_ms, size_t value_bytes) {
+    while (count-- > 0) start(machine, request(Op::set, page(started), ttl_ms, value_bytes));
+  }
+  void leave_space(uint32_t machine, uint64_t bytes) {
+    world.disk(machine).capacity_bytes = world.disk(machine).used_bytes() + bytes;
+  }
+  // Writes 600 KB a second through each of the `writers`. All keys expire 30 s after the call.
+  void flood(const std::vector<uint32_t>& writers) {
+    for (uint64_t ms = 0; ms < 20'000; ms += 50) {
+      for (const uint32_t machine : writers) write_pages(machine, 3, 30'000 - ms, 10'000);
+      world.run_for(Duration::millis(50));
+    }
+  }
+  size_t full_disks() {
+    size_t count = 0;
+    for (uint32_t i = 0; i < world.machines(); ++i) count += status(i)["disk_full"].get<bool>() ? 1 : 0;
+    return count;
+  }
+  void expect_recovery(Duration limit) {
+    expect(wait([this] { return full_disks() == 0 && world.converged(); }, limit),
+           "a disk stays full of expired keys");
+    world.run_for(Duration::seconds(1));
+    for (uint32_t i = 0; i < world.machines(); ++i) set(i, "after", "value");
+  }
+
+  size_t started = 0, done = 0;
+};
+
+// The node runs five times a second, and accepts 1,000 keys in that second.
+void removal_in_late_loop(uint64_t seed) {
+  CleanupStage s(seed, 1, 1);
+  for (int turn = 0; turn < 100; ++turn) {
+    s.world.pause(0);
+    s.write_pages(0, 200, 1'000, 10);
+    s.world.run_for(Duration::millis(198));
+    s.world.resume(0);
+    s.world.run_for(Duration::millis(2));
+  }
+  expect(s.done > 19'000, "the node has not accepted the writes");
+  expect(s.world.rows_stored(0) < 8'000, "expired keys pile up");
+}
+
+// The first region needs longer for these keys than the other regions wait for a single key.
+void burst_is_removed_once(uint64_t seed) {
+  CleanupStage s(seed, 3, 1);
+  for (uint64_t ms = 0; ms < 1'000; ms += 10) {
+    s.write_pages(1, 100, 5'000 - ms, 10);
+    s.world.run_for(Duration::millis(10));
+  }
+  expect(s.wait([&s] { return s.world.rows_stored(1) == 0 && s.world.converged(); }), "expired keys stay");
+  expect(s.total("expired") == s.done, "several regions have removed the same key");
+}
+
+void full_region_recovers(uint64_t seed, uint32_t nodes) {
+  CleanupStage s(CleanupStage::small_disks(seed, 1, nodes));
+  for (uint32_t i = 0; i < nodes; ++i) s.leave_space(i, (4 + i) << 20);
+  s.flood({0});
+  s.world.run_for(Duration::seconds(9));
+  expect(s.full_disks() > nodes / 2, "the disks do not fill up");
+  s.world.run_for(Duration::millis(1'200));
+  expect(!s.call(0, s.request(Op::get, s.page(0))).found, "an expired key is shown");
+  s.expect_recovery(Duration::seconds(20));
+}
+
+// The removals reach the follower only behind megabytes of writes that it refuses.
+void full_follower_recovers(uint64_t seed) {
+  CleanupStage s(CleanupStage::small_disks(seed, 1, 3));
+  s.leave_space(2, 4U << 20);
+  s.flood({0});
+  s.world.run_for(Duration::seconds(5));
+  expect(s.full_disks() == 1, "the disk does not fill up");
+  s.expect_recovery(Duration::seconds(60));
+}
+
+// Each region has extended a TTL, and neither has room for the other's updates.
+void full_regions_recover(uint64_t seed, uint32_t nodes) {
+  CleanupStage s(CleanupStage::small_disks(seed, 2, nodes));
+  const std::vector<uint32_t> writers{0, nodes};
+  const auto session = [](uint32_t machine) { return "session:" + std::to_string(machine); };
+  for (const uint32_t machine : writers) s.call(0, s.request(Op::set, session(machine), 15'000, 1));
+  s.world.run_for(Duration::seconds(2));
+  for (uint32_t i = 0; i < nodes * nodes; ++i) s.world.cut(i / nodes, nodes + i % nodes);
+  for (const uint32_t machine : writers) s.call(machine, s.request(Op::expire, session(machine), 3'600'000));
+  for (uint32_t i = 0; i < 2 * nodes; ++i) s.leave_space(i, 4U << 20);
+  s.flood(writers);
+  for (uint32_t i = 0; i < nodes * nodes; ++i) s.world.join(i / nodes, nodes + i % nodes);
+  s.world.run_for(Duration::seconds(9));
+  expect(s.full_disks() > nodes, "the disks do not fill up");
+  s.expect_recovery(Duration::seconds(30));
+  for (const uint32_t machine : writers)
+    expect(s.call(0, s.request(Op::get, session(machine))).found, "an extended key is lost");
+}
+
+struct CleanupRun {
+  std::string_view name;
+  void (*run)(uint64_t seed);
+};
+
+constexpr std::array kCleanupRuns{
+    CleanupRun{"cleanup: late loop", removal_in_late_loop},
+    CleanupRun{"cleanup: burst", burst_is_removed_once},
+    CleanupRun{"cleanup: full node", [](uint64_t seed) { full_region_recovers(seed, 1); }},
+    CleanupRun{"cleanup: full region", [](uint64_t seed) { full_region_recovers(seed, 3); }},
+    CleanupRun{"cleanup: full follower", full_follower_recovers},
+    CleanupRun{"cleanup: full regions", [](uint64_t seed) { full_regions_recover(seed, 1); }},
+    CleanupRun{"cleanup: six full nodes", [](uint64_t seed) { full_regions_recover(seed, 3); }},
+};
+
+}  // namespace
+
+std::vector<std::string> cleanup_runs() {
+  std::vector<std::string> names;
+  names.reserve(kCleanupRuns.size());
+  for (const CleanupRun& one : kCleanupRuns) names.emplace_back(one.name);
+  return names;
+}
+
+std::optional<std::string> run_cleanup(std::string_view name, uint64_t seed) {
+  const auto* found = std::ranges::find(kCleanupRuns, name, &CleanupRun::name);
+  if (found == kCleanupRuns.end()) return "there is no run named " + std::string(name);
+  return what_fails([&] { found->run(seed); });
+}
+
+}  // namespace atolldb::sim
