@@ -36,7 +36,10 @@ Facts::Facts(const topology::Topology& topology, std::vector<uint32_t> region_of
 void Facts::note_held(Update& update, uint32_t machine) {
   if (update.region == region_of_[machine] &&
       std::find(update.held.begin(), update.held.end(), machine) == update.held.end())
-    for (Update& write : with_followers(update.index)) write.held.push_back(machine);
+    for (Update& write : with_followers(update.index)) {
+      write.held.push_back(machine);
+      write.held_since.try_emplace(machine, last_commit_);
+    }
 }
 
 void Facts::note_known(Update& update, uint32_t machine) const {

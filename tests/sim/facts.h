@@ -71,7 +71,8 @@ struct Update {
   // Of a conditional write: when each node first had it, and when its verdict was first carried out.
   std::map<NodeNumber, Instant> known_at;
   Instant decided_at;
-  std::vector<uint32_t> held;  // machines of its own region in whose synced log it has been
+  std::vector<uint32_t> held;                   // machines of its own region in whose synced log it has been
+  std::map<uint32_t, Instant> held_since = {};  // for each of those machines
 
   // Whether it is a conditional write that was carried out and took effect.
   bool holds() const { return conditional && decided && kind != UpdateKind::superseded; }

@@ -28,8 +28,9 @@ Verdict check_durable(const Evidence& e) {
                    {o.key});
     const auto safe = e.safe_until.find(update.region);
     // The hint of a stand-in is no part of a write quorum, so it does not bring a write before the safe
-    // moment.
+    // moment. Neither does a replica that has got the write only after that moment.
     const auto replicas = std::ranges::count_if(update.held, [&](uint32_t machine) {
+      if (safe != e.safe_until.end() && update.held_since.at(machine) >= safe->second) return false;
       return o.w < region::kSloppy || e.facts.synced(machine, update.partition).contains(update.dot);
     });
     const bool may_be_lost =
