@@ -285,6 +285,8 @@ class Replica {
   // `is_staged` promises that the remaining chunks, and the updates that the sender has merged during its
   // scan, follow before this replica makes an update. Rows then need not retain the sender's version vector.
   Result<bool> receive(BytesView cursor, const Chunk& chunk, bool is_staged = false);
+  // Counts the rows that syncs have changed, apart from erasing what a background clear had already hidden.
+  uint64_t synced_changes() const { return synced_changes_; }
   void abandon_pull() { pull_.reset(); }
   bool pulling() const { return pull_.has_value(); }
   BytesView pull_cursor() const { return pull_ ? BytesView(pull_->cursor) : BytesView(); }
@@ -383,6 +385,7 @@ class Replica {
   Scans scans_;
   std::optional<Pull> pull_;
   AheadDots ahead_;
+  uint64_t synced_changes_ = 0;
 };
 
 }  // namespace atolldb::crdt

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 #include <set>
+#include <utility>
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
@@ -397,8 +398,12 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   for (const Part& part : parts) {
     while (held != rows.end() && held->name < part.name) ++held;
     const bool excludes = is_item(part.name.tag) && header != nullptr && !canary("clear_by_element");
-    if (held != rows.end() && held->name == part.name)
+    if (held != rows.end() && held->name == part.name) {
+      const bool was_stripped = std::exchange(held->changed, false);
       merge(at, *held, part, contexts, rests, excludes ? &header->row.context : nullptr);
+      if (held->changed && joins == nullptr) ++synced_changes_;
+      held->changed = held->changed || was_stripped;
+    }
     if (part.name.tag != RowTag::header || adds_nothing(part)) continue;
     const Seen seen = seen_of(part, contexts);
     for (HeldRow& row : rows) {  // A clear empties the items, except for totals, which need their own parts.
