@@ -28,6 +28,7 @@ test('model suspicion', python, args: [files('suspicion_model.py')], suite: spec
 test('model detours', python, args: [files('detour_model.py')], suite: specifications, timeout: 120)
 test('model expiry', python, args: [files('expiry_model.py'), '--runs', '1500'], suite: specifications, timeout: 300)
 test('model expiry, more runs', python, args: [files('expiry_model.py'), '--runs', '10000'], suite: ['long'], timeout: 900)
+test('model fences', python, args: [files('fence_model.py')], suite: specifications, timeout: 120)
 test('model clocks', python, args: [files('clock_model.py')], suite: specifications, timeout: 120)
 test('model field TTLs', python, args: [files('field_ttl_model.py')], suite: specifications, timeout: 120)
 test('model backup', python, args: [files('backup_model.py'), '300'], suite: specifications, timeout: 120)
