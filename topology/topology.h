@@ -59,6 +59,15 @@ struct Link {
   void fields(auto& io) { io(a, b, delay_ms, bytes_per_second_max); }
 };
 
+struct DatabaseSettings {
+  uint8_t number = 0;
+  uint64_t cache_bytes_max =
+      0;                     // A cache evicts keys when one copy of its rows exceeds this size. 0: no cache
+  bool deletes_win = false;  // The deletes of a cache win in any case.
+  friend bool operator==(const DatabaseSettings&, const DatabaseSettings&) = default;
+  void fields(auto& io) { io(number, cache_bytes_max, deletes_win); }
+};
+
 inline constexpr uint32_t kFeedHoursMax = 365 * 24;
 inline constexpr uint64_t kFeedBytesDefault = uint64_t{1} << 30;
 
@@ -77,11 +86,33 @@ struct Topology {
   std::vector<Link> links;
   std::string digest;       // a hexadecimal hash of the immutable settings: name, placement and first format
   uint32_t feed_hours = 0;  // The change feed reaches back this far. It is off at 0.
-  uint64_t feed_bytes_max = kFeedBytesDefault;  // This limits the size of each node's change index.
+  uint64_t feed_bytes_max = kFeedBytesDefault;   // This limits the size of each node's change index.
+  std::vector<DatabaseSettings> databases = {};  // the databases that have a setting, sorted by number
   // A further field here, in Region or in Placement needs a new ABI version of libatoll (client/meson.build).
 
   // Programs before format 13 cannot read a topology with these settings.
   bool has_feed_settings() const { return feed_hours != 0 || feed_bytes_max != kFeedBytesDefault; }
+  // These two return 0 unless the database is a cache. A share is the limit of one partition.
+  uint64_t cache_bytes_max(uint8_t database) const {
+    for (const DatabaseSettings& one : databases)
+      if (one.number == database) return one.cache_bytes_max;
+    return 0;
+  }
+  uint64_t cache_share(uint8_t database) const {
+    const uint64_t bytes = cache_bytes_max(database);
+    return bytes == 0 || placement.is_whole(database) ? bytes : bytes / placement.partitions;
+  }
+  // In these masks, bit d stands for database d.
+  uint16_t cache_databases() const {
+    uint32_t mask = 0;
+    for (const DatabaseSettings& one : databases) mask |= one.cache_bytes_max > 0 ? 1U << one.number : 0;
+    return static_cast<uint16_t>(mask);
+  }
+  uint16_t fenced_databases() const {
+    uint32_t mask = cache_databases();
+    for (const DatabaseSettings& one : databases) mask |= one.deletes_win ? 1U << one.number : 0;
+    return static_cast<uint16_t>(mask);
+  }
   // A stretched region is the only region of its cluster.
   bool is_stretched() const { return !regions.empty() && regions.front().stretched; }
   const Node* find(std::string_view node_name) const;

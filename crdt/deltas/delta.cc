@@ -72,6 +72,7 @@ void keep_timers(const Part& from, const Delta& other, const Part& part, std::ve
 
 Part coalesce_parts(const Delta& first, const Part& p, const Delta& second, const Part& q, Contexts& contexts,
                     const DotSet& dots) {
+  ensure(p.fences.empty() && q.fences.empty(), "deltas are coalesced before they get their fences");
   Part out;
   out.name = p.name;
   keep_live(p, second, q, out.live);

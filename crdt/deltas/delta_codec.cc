@@ -9,6 +9,7 @@
 #include "crdt/deltas/packed_items.h"
 #include "crdt/encoding/packed_dots.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/rows/fences.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/rows/row_type.h"
 
@@ -37,7 +38,9 @@ void read_fold(Reader& reader, Delta& delta) {
   delta.fold = std::make_shared<const Fold>(std::move(fold));
 }
 
-bool has_deadlines(const Part& part) { return Deadlines(part.live, part.timers).any(); }
+bool has_deadlines(const Part& part) {
+  return Deadlines(part.live, part.timers).any() || !part.fences.empty();
+}
 
 // A delta adds only its own values: its dots name every value that it brings, except superseded anchors
 // and closed timers.
@@ -282,11 +285,11 @@ void read_context(Reader& reader, size_t contexts, Part& part) {
 void write(Writer& writer, const Part& part) {
   const RowType& type = row_type(part.name.tag);
   const Deadlines deadlines(part.live, part.timers);
-  const bool dated = deadlines.any();
+  const bool dated = deadlines.any() || !part.fences.empty();
   writer.array(type.format.part_fields + (dated ? 1 : 0));
   writer.uint(static_cast<uint64_t>(part.name.tag));
   type.write_part(writer, part);
-  if (dated) deadlines.write(writer);
+  if (dated) part.fences.empty() ? deadlines.write(writer) : write_fenced(writer, deadlines, part.fences, {});
 }
 
 Part read_part(Reader& reader, size_t contexts) {
@@ -302,8 +305,13 @@ Part read_part(Reader& reader, size_t contexts) {
   }
   type->read_part(reader, contexts, part);
   if (fields > fields_plain) {
-    const BytesView deadlines = reader.value();
-    read_deadlines(reader, deadlines, part.name.tag, part.live, part.timers);
+    BytesView deadlines = reader.value();
+    if (holds_fences(deadlines)) {
+      std::vector<Live> hidden;
+      deadlines = read_fenced(reader, deadlines, part.name.tag, part.fences, hidden);
+      if (!hidden.empty()) reader.fail("hidden siblings in a part");
+    }
+    if (!deadlines.empty()) read_deadlines(reader, deadlines, part.name.tag, part.live, part.timers);
   }
   return part;
 }

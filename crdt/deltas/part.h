@@ -28,7 +28,9 @@ struct Part {
   uint64_t after_add = 0;  // of a total: counter of the same actor's add before it; 0: none that still counts
   Baselines baselines;     // of an item
   std::vector<Dot> after;  // of an item: its actors' adds before these, where they still count; sorted
-  std::vector<Timer> timers;  // of a string; those that it leaves standing are named in `live`
+  std::vector<Timer> timers;       // of a string; those that it leaves standing are named in `live`
+  std::vector<Fence> fences = {};  // of a string: all fences that its coordinator keeps; sorted by dot
+  bool leaves_fence = false;       // carry_fences() has to add a new fence. This field is never encoded.
 
   bool adds_timer() const { return !std::ranges::all_of(timers, &Timer::is_closed); }
   bool closes_timer() const {

@@ -20,6 +20,7 @@ struct HeldRow {
   uint64_t first_deadline = kNever;  // the stored row's earliest expiry time
   uint64_t first_field_ms = 0;       // FieldTimes::first_ms of the stored row, or 0 if it has no such times
   uint64_t old_baselines = 0;        // old_baselines() of the stored row
+  uint32_t first_fence_s = 0;        // first_fence_s() of the stored row
   bool expired = false;              // KeyState has left an expired value out of `row`.
   bool left_timers = false;          // A merge has kept timers in the row, and its part brought none.
 };

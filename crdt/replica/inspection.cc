@@ -52,6 +52,9 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
     replica.sweeps().strip(prefix, name, row);
     out.context.join(row.context);
     for (const Timer& timer : row.timers) out.timers.emplace_back(timer.dot, timer.until_ms);
+    for (const Fence& fence : row.fences) out.fences.push_back(fence.dot);
+    for (Live& l : row.hidden)
+      out.fenced_values.push_back({l.dot, l.hlc, l.is_head() ? Bytes() : std::move(l.value), l.until_ms});
     if (row.live.empty()) return true;
     std::ranges::copy_if(row.live, std::back_inserter(heads), &Live::is_head);
     if (out.type == Type::none) out.type = key_type_of(name.tag);

@@ -64,6 +64,8 @@ struct Inspection {
   uint64_t extent_hash = 0;                      // This hash covers the counted extents.
   std::vector<Overwritten> journal;              // values that were overwritten unseen
   std::vector<std::pair<Dot, uint64_t>> timers;  // the dot and expiry time of each EXPIRE or PERSIST
+  std::vector<Dot> fences;                       // the deletes that still hide concurrent strings
+  std::vector<Sibling> fenced_values;            // the strings that those deletes hide
   DotSet context;                                // the union of the retained contexts of the key's rows
 };
 

@@ -153,7 +153,7 @@ std::vector<Type> KeyState::hidden_types() const {
 }
 
 bool KeyState::holds_any_value() const {
-  if (type() != Type::none || expired_) return true;
+  if (type() != Type::none || expired_ || !string_.row.hidden.empty()) return true;
   const auto is_held = [this](const Collection& one) {
     return one.tag != RowTag::extent && has_items_at_any_time(one.tag);
   };

@@ -265,7 +265,9 @@ void Replica::remember(KeyState&& key, PlainFields&& fields) {
 
 bool Replica::remove_ahead(KeyView key, const DotSet& seen) {
   if (!scans_.empty() || pull_ || steps_ || !seen.covers(clock_) || clock_.covers(seen)) return false;
-  Delta removal = KeyState(*this, key, KeyState::to_read).remove_all({{}, 1});
+  const KeyState state(*this, key, KeyState::to_read);
+  if (!state.string().fences.empty()) return false;
+  Delta removal = state.remove_all({{}, 1});
   std::erase_if(removal.parts, is_delete_mark);
   const auto leaves_row = [](const Part& part) {
     return part.baseline || !part.baselines.empty() || !part.live.empty();

@@ -63,6 +63,8 @@ struct Origin {
   bool records_basis = false;  // There are several regions, and all nodes read Live::basis and delete marks.
   size_t packed_from = SIZE_MAX;  // A draft of more rows packs its items, which all nodes can read.
   bool has_extents = false;       // All nodes read strings in extents.
+  uint16_t fenced_databases = 0;  // Bit d says that the deletes of database d leave fences.
+  uint16_t cache_databases = 0;   // Bit d says that database d is a cache.
 };
 
 class Replica {
@@ -294,7 +296,7 @@ class Replica {
   Status repair(BytesView units);
   // Removes a key of which the updates in `seen` leave nothing, before those updates arrive. No context is
   // retained, so the updates must follow before this replica makes an update. Returns false, and changes
-  // nothing, during a sync, and if the removal needs baselines or journal records.
+  // nothing, during a sync, and if the removal needs baselines, fences or journal records.
   bool remove_ahead(KeyView key, const DotSet& seen);
 
  private:

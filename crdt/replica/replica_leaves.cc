@@ -5,6 +5,7 @@
 #include <set>
 
 #include "crdt/replica/replica.h"
+#include "crdt/rows/fences.h"
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_type.h"
 
@@ -198,6 +199,7 @@ bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
       rows_.note_deadline(parse_row_key(one.key)->prefix, first);
       time_.note_dated();
     }
+    if (!one.row.fences.empty()) rows_.note_fences(parse_row_key(one.key)->prefix, 0, first_fence_s(one.row));
     note_item(rows_, parse_row_key(one.key)->prefix, one.name, !one.missing, one.row);
     rows_.put(one.key, encode(one.row, one.name), false);
   }
@@ -223,6 +225,7 @@ bool Replica::may_lack(const DotSet& clock, const std::vector<std::pair<BytesVie
     DotSet dots;
     for (const Live& l : row.live) dots.insert(l.dot);
     for (const Timer& timer : row.timers) dots.insert(timer.dot);
+    for (const Fence& fence : row.fences) dots.insert(fence.dot);
     return dots;
   };
   return std::ranges::any_of(rows, [&](const auto& theirs) {

@@ -10,6 +10,7 @@
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/replica.h"
+#include "crdt/rows/fences.h"
 #include "crdt/rows/field_index.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/rows/row_type.h"
@@ -27,7 +28,8 @@ bool adds_nothing(const Part& part) {
 // dots that the version vector covers.
 bool leaves_nothing(const Part& part, const std::vector<DotSet>& rests) {
   return part.live.empty() && !part.baseline && part.baselines.empty() && part.timers.empty() &&
-         part.extra.empty() && (part.context == Part::kNoContext || rests[part.context].empty());
+         part.fences.empty() && part.extra.empty() &&
+         (part.context == Part::kNoContext || rests[part.context].empty());
 }
 
 struct Seen {
@@ -152,6 +154,7 @@ bool has_only_basis(const Row& row) {
 
 void note_stored_times(HeldRow& held) {
   held.first_deadline = held.row.first_deadline();
+  held.first_fence_s = first_fence_s(held.row);
   if (const std::optional<FieldTimes> times = field_times(held.row)) held.first_field_ms = times->first_ms;
 }
 
@@ -336,6 +339,9 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
                     const std::vector<DotSet>& rests, const DotSet* excluded) const {
   Row& row = held.row;
   const Seen seen = seen_of(part, contexts);
+  // The writes of a draft carry no fences yet, and follow all stored fences.
+  const bool has_fences = (!row.fences.empty() || !part.fences.empty()) && !is_copy_;
+  if (has_fences) reveal_hidden(row);
   if (!row.live.empty()) {
     const auto voided = [&](const Live& l) {
       if (canary("wall_clock_first") && !part.live.empty() && part.live.front().hlc < l.hlc) return false;
@@ -353,11 +359,11 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
              (excluded != nullptr && excluded->contains(l.dot)))) ||
            (pull_ && pull_->clock.contains(l.dot) && has_arrived(at.prefix, part.name, pull_->cursor));
   };
-  const auto is_timer_gone = [&](const Dot& dot) { return gone({.dot = dot}); };
+  const auto is_dot_gone = [&](const Dot& dot) { return gone({.dot = dot}); };
   const auto on_removal = [&](const Timer& timer) {
     if (!is_copy_) release_marks(rows_, at.prefix, timer);
   };
-  if (!row.timers.empty() || !part.timers.empty()) merge_timers(held, part, seen, is_timer_gone, on_removal);
+  if (!row.timers.empty() || !part.timers.empty()) merge_timers(held, part, seen, is_dot_gone, on_removal);
   for (const Live& l : part.live) {
     const bool overrides = l.superseded && std::erase_if(row.live, std::bind_front(&Live::overrides, &l)) > 0;
     if (!overrides && (l.standing || find_like(row.live, l) != nullptr || gone(l))) continue;
@@ -366,6 +372,9 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
     row.subject = part.subject;
     held.changed = true;
   }
+  // Only a version vector also voids all siblings that a fence has hidden.
+  const auto ends_fence = [&seen](const Dot& dot) { return seen.context != nullptr && seen.contains(dot); };
+  if (has_fences && merge_fences(row, part.fences, ends_fence, is_dot_gone)) held.changed = true;
   const RowType& type = row_type(part.name.tag);
   if (type.merge(part, row)) held.changed = true;
   if (row.live.empty()) row.subject.clear();
@@ -418,9 +427,9 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   }
   const auto adds = [](const Part& part) { return !part.live.empty(); };
   if (canary("remove_without_dot") && std::none_of(parts.begin(), parts.end(), adds)) joins = nullptr;
-  // A superseded anchor or a closed timer can arrive before the update that has added it.
+  // A superseded anchor, a closed timer or a fence can arrive before the update that has added it.
   const auto has_older_dot = [](const Part& part) {
-    return part.closes_timer() || std::ranges::any_of(part.live, &Live::superseded);
+    return part.closes_timer() || !part.fences.empty() || std::ranges::any_of(part.live, &Live::superseded);
   };
   if (joins == nullptr || std::ranges::any_of(parts, has_older_dot)) ahead_.add(clock_, at.leaf, parts);
   // This comes later, so that `ahead_` still has the update's dot when a further section is merged.
@@ -444,7 +453,11 @@ void Replica::store(const At& at, HeldRow& held, bool caller_indexes_members) {
     waiting_.wait_for_last(held.row_key, row.context);
   else if (!waiting_.empty())
     waiting_.remove(held.row_key);
-  if (held.name.tag == RowTag::string) counts_.note_timers(at.prefix, row);
+  if (held.name.tag == RowTag::string) {
+    counts_.note_timers(at.prefix, row);
+    if (const uint32_t first_s = first_fence_s(row); first_s != held.first_fence_s)
+      rows_.note_fences(at.prefix, held.first_fence_s, first_s);
+  }
   if (is_item(held.name.tag))
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
   if (is_item_with_value(held.name.tag) && !(held.present && canary("changed_field_not_named")))

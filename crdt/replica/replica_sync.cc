@@ -12,6 +12,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/replica.h"
+#include "crdt/rows/fences.h"
 #include "crdt/rows/units_codec.h"
 
 namespace atolldb::crdt {
@@ -113,7 +114,8 @@ class ChunkBuilder {
       return !l.is_total() && !l.superseded && had_.contains(l.dot);
     };
     if (row.baseline || !row.baselines.empty() || !row.context.empty() || !row.timers.empty() ||
-        row.live.size() * kDotBytes >= bytes.size() || !std::ranges::all_of(row.live, seen))
+        !row.fences.empty() || row.live.size() * kDotBytes >= bytes.size() ||
+        !std::ranges::all_of(row.live, seen))
       return out;
     for (const Live& l : row.live) out.push_back(l.dot);
     return out;
@@ -136,6 +138,8 @@ Part part_of(NamedRow&& item) {
   // A header's context clears items, so it must not include the sender's whole version vector.
   if (part.name.tag != RowTag::header) part.context = 0;
   part.extra = std::move(item.row.context);
+  reveal_hidden(item.row);
+  if (!canary("sync_without_fences")) part.fences = std::move(item.row.fences);
   part.live = std::move(item.row.live);
   part.subject = std::move(item.row.subject);
   part.baseline = item.row.baseline;
@@ -416,8 +420,11 @@ void Replica::drop_late(BytesView cursor, BytesView next) {
   std::vector<HeldRow> changed;
   const auto look = [&](BytesView key, BytesView bytes) {
     HeldRow held = held_row(*parse_row_key(key), key, bytes, true);
-    const size_t gone = std::erase_if(held.row.live, is_late) + std::erase_if(held.row.timers, is_late);
+    reveal_hidden(held.row);
+    const size_t gone = std::erase_if(held.row.live, is_late) + std::erase_if(held.row.timers, is_late) +
+                        std::erase_if(held.row.fences, is_late);
     if (gone == 0) return true;
+    apply_fences(held.row);
     held.changed = true;
     if (held.row.live.empty()) held.row.subject.clear();
     changed.push_back(std::move(held));

@@ -2,6 +2,7 @@
 
 #include "crdt/bits/sketch.h"
 #include "crdt/rows/extent_ids.h"
+#include "crdt/rows/fences.h"
 #include "crdt/rows/row_codec.h"
 
 namespace atolldb::crdt {
@@ -20,7 +21,7 @@ std::optional<Outline> decode_summary(BytesView summary) {
 
 std::optional<Outline> outline_of(BytesView stored, Bytes& buffer) {
   if (is_summary(stored)) return decode_summary(stored);
-  if (stored.size() < kOutlinedValueBytesMin) return std::nullopt;
+  if (stored.size() < kOutlinedValueBytesMin || is_fenced(stored)) return std::nullopt;
   Reader reader(stored);
   skip_to_live(reader);
   if (reader.array() != 3) return std::nullopt;

@@ -26,7 +26,7 @@ inline constexpr char kSummaryMark = '\xc1';
 inline bool is_summary(BytesView stored) { return stored.starts_with(kSummaryMark); }
 
 // `stored` is a string row or its summary. The result points into `stored` or `buffer`. Returns nothing for
-// siblings, heads, short values and sketches with timers, and for a summary with another layout.
+// siblings, heads, fences, short values and sketches with timers, and for a summary with another layout.
 std::optional<Outline> outline_of(BytesView stored, Bytes& buffer);
 Bytes encode_summary(const Outline& outline);
 

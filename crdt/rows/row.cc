@@ -5,6 +5,7 @@
 
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/rows/fences.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/rows/row_type.h"
 
@@ -162,9 +163,9 @@ Bytes encode(const Row& row, const RowName& name, RowLayout* layout) {
   out.reserve(size);
   Writer writer(out);
   writer.array(kRowFields);
-  if (const Deadlines deadlines(row.live, row.timers); deadlines.any()) {
+  if (const Deadlines deadlines(row.live, row.timers); deadlines.any() || !row.fences.empty()) {
     writer.uint(kRowVersion);
-    deadlines.write(writer);
+    row.fences.empty() ? deadlines.write(writer) : write_fenced(writer, deadlines, row.fences, row.hidden);
   } else {
     writer.uint(kRowVersionPlain);
     writer.uint(0);
@@ -194,9 +195,10 @@ Result<Row> decode_row(const RowName& name, BytesView bytes) {
     if (reader.uint() != 0) reader.fail("a deadline in version 1");
     type.read_live(reader, name, row);
   } else {
-    const BytesView deadlines = pass_deadlines(reader);
+    BytesView deadlines = pass_deadlines(reader);
     type.read_live(reader, name, row);
-    read_deadlines(reader, deadlines, name.tag, row.live, row.timers);
+    if (holds_fences(deadlines)) deadlines = read_fenced(reader, deadlines, name.tag, row.fences, row.hidden);
+    if (!deadlines.empty()) read_deadlines(reader, deadlines, name.tag, row.live, row.timers);
   }
   type.read_baselines(reader, row);
   row.context = read_dot_set(reader);

@@ -145,6 +145,15 @@ const Timer* find(const std::vector<Timer>& timers, const Dot& dot);
 // Requires: there is none with that dot.
 void insert_sorted(std::vector<Timer>& timers, Timer timer);
 
+// A delete that wins leaves a fence in the string row, which hides concurrent values (fences.h). The fence
+// has the dot of its update, which a sibling or timer of the same transaction may share.
+struct Fence {
+  Dot dot;
+  uint32_t at_s = 0;  // The time of the delete only orders the removal of fences. It is never 0.
+  DotSet followers;   // the siblings of this row or part whose writers had the fence
+  friend bool operator==(const Fence&, const Fence&) = default;
+};
+
 // What deletes and overwrites had observed of a total: its adds up to `counter`, with their sum.
 //
 // A *folded* baseline makes a total stand for the totals of its node's earlier starts, too
@@ -208,10 +217,13 @@ struct Row {
   std::optional<Baseline> baseline;  // of a row of a total
   Baselines baselines;               // of an item
   DotSet context;  // dots that are void in this row and that the replica's clock does not cover yet
-  std::vector<Timer> timers;  // of a string row; sorted by dot
+  std::vector<Timer> timers;       // of a string row; sorted by dot
+  std::vector<Fence> fences = {};  // of a string row; sorted by dot
+  std::vector<Live> hidden = {};   // the siblings that a fence hides; sorted by dot
 
   bool empty() const {
-    return live.empty() && !baseline && baselines.empty() && context.empty() && timers.empty();
+    return live.empty() && !baseline && baselines.empty() && context.empty() && timers.empty() &&
+           fences.empty();
   }
   // Returns the earliest expiry time that the row has from its key, or kNever.
   uint64_t first_deadline() const;

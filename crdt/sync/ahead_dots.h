@@ -49,6 +49,7 @@ class AheadDots {
       for (const Live& l : part.live)
         if (!l.standing) note(l.dot);
       for (const Timer& timer : part.timers) note(timer.dot);
+      for (const Fence& fence : part.fences) note(fence.dot);
     }
   }
 

@@ -141,7 +141,8 @@ void Upkeep::remove_expired() {
   const bool all_whole = held_.half_merged.empty();  // A large removal is merged in steps, too.
   const bool dropped = all_whole && removals_.drop_baselines();
   const bool stripped = all_whole && node_.store.has_reserve() && removals_.strip_retired();
-  if (removed || dropped || stripped)
+  const bool has_fence_work = all_whole && fence_removals_.step(wake_);
+  if (removed || dropped || stripped || has_fence_work)
     next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
 }
 

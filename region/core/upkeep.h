@@ -7,6 +7,7 @@
 #include <set>
 
 #include "region/core/expiry_surveys.h"
+#include "region/core/fence_removals.h"
 #include "region/core/removals.h"
 #include "region/core/repair/comparisons.h"
 #include "region/core/repair/scrub.h"
@@ -31,6 +32,7 @@ class Upkeep {
         wake_(std::move(wake)),
         removals_(node, work, journal, held, partitions),
         expiry_surveys_(node, work, journal, held, partitions),
+        fence_removals_(node, work, journal, held, partitions),
         scrub_(node, work, journal, held, partitions),
         comparisons_(node, work, journal, held, partitions) {}
 
@@ -81,6 +83,7 @@ class Upkeep {
   Removals removals_;
   Instant next_removal_;
   ExpirySurveys expiry_surveys_;
+  FenceRemovals fence_removals_;
   Scrub scrub_;
   Comparisons comparisons_;
 };

@@ -153,9 +153,10 @@ wan::LeafWeight WanPort::weigh_leaf(PartitionId id, uint32_t leaf, const crdt::D
     const std::optional<crdt::RowKeyParts> parts = crdt::parse_row_key(row_key);
     if (!parts) return true;
     const crdt::Row row = crdt::decode_stored(parts->name, bytes);
-    const bool has_changed =
-        std::ranges::any_of(row.live, is_lacked) || std::ranges::any_of(row.timers, is_lacked);
-    const bool is_sent = has_changed || !row.timers.empty();
+    const bool has_changed = std::ranges::any_of(row.live, is_lacked) ||
+                             std::ranges::any_of(row.timers, is_lacked) ||
+                             std::ranges::any_of(row.fences, is_lacked);
+    const bool is_sent = has_changed || !row.timers.empty() || !row.fences.empty();
     weight.changed_rows += has_changed ? 1 : 0;
     const size_t key_bytes =
         crdt::is_of_long_key(row_key) ? crdt::size_in_fingerprint(parts->key.bytes()) : parts->key.size();

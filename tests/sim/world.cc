@@ -51,6 +51,7 @@ topology::Topology make_topology(const WorldOptions& options) {
   if (options.by_slots) out.placement.whole_databases = options.whole_databases;
   out.digest = "sim";
   out.strict_disks = options.strict_disks;
+  out.databases = options.databases;
   if (options.feed_bytes_max > 0) {
     out.feed_hours = 1;
     out.feed_bytes_max = options.feed_bytes_max;

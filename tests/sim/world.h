@@ -54,6 +54,7 @@ struct WorldOptions {
   bool strict_disks = false;
   bool has_cluster_ports = false;
   uint64_t feed_bytes_max = 0;  // If this is 0, the change feed is off.
+  std::vector<topology::DatabaseSettings> databases = {};
   DiskOptions disk;
   NetworkOptions network;  // distances are drawn from the seed where there are none
   Duration sync_time = Duration::micros(150);

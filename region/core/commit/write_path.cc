@@ -11,6 +11,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/extent_layers.h"
+#include "crdt/replica/fencing.h"
 #include "crdt/replica/journal.h"
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
@@ -379,7 +380,7 @@ void WritePath::answer_after(const Dot& update, PendingAnswer&& answer) {
 }
 
 // Adds the updates that must be applied before this one, and keeps the key's conflict journal within bounds.
-Result<Bytes> WritePath::encode(crdt::Delta& delta) {
+Result<Bytes> WritePath::encode(crdt::Delta& delta, const crdt::DotSet& passed_fences) {
   const NodeState& node = term_.node;
   Partition& partition = term_.partition;
   // The router cannot check the format for a script's or transaction's writes, so they are checked here. The
@@ -399,6 +400,9 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
     crdt::zsets::give_bound(delta, crdt::ScoreBound::none);
   if (!node.compatibility.allows(Feature::kept_ttls)) crdt::unmark_ttls(delta);
   if (Status fits = check_value_share(node, partition.data(), delta); !fits) return fits.error();
+  if (node.held.fences.scopes().contains({partition.id, delta.key.database()}) ||
+      delta.any_part(&crdt::Part::leaves_fence))
+    crdt::carry_fences(partition.data(), passed_fences, delta);
   for (const auto& [key, parts] : delta.sections())
     if (const auto* before = partition.backlog.prune_journalled(key); before != nullptr && !parts.empty())
       delta.after.join(*before);
@@ -492,6 +496,35 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
     return stamp.wall_ms() + kSoonMs;
   if (!collects) ++term_.work.counted.expired;
   return found.has_more || found.has_marked_layers ? covered_ms : found.next_ms;
+}
+
+// A sibling can also be hidden because it has overtaken the removal of its fence. That removal has arrived
+// once a horizon has passed the sibling, too.
+void WritePath::remove_fences(KeyView key, const crdt::Row& string, bool is_forced) {
+  Partition& partition = term_.partition;
+  const crdt::DotSet& committed = partition.commits.committed();
+  const crdt::DotSet& passed = is_forced ? committed : term_.horizon;
+  const auto has_passed = [&passed](const auto& one) { return passed.contains(one.dot); };
+  if (std::ranges::none_of(string.fences, has_passed) || !std::ranges::all_of(string.hidden, has_passed) ||
+      !term_.may_enter() || partition.commits.uncommitted_of(key) != nullptr)
+    return;
+  const Dot dot = term_.next_dot();
+  crdt::Delta removal = crdt::keep_visible({partition.data(), key}, string, term_.horizon, dot);
+  // An update must not wait for another region's update, which may be lost with that region.
+  const auto is_remote = [this](const auto& entry) {
+    return term_.node.region_of(entry.actor.node) != term_.node.region;
+  };
+  if (!committed.covers(removal.after) || std::ranges::any_of(removal.after.entries(), is_remote)) return;
+  const auto is_early = [&](const crdt::Fence& fence) {
+    return has_passed(fence) && !term_.horizon.contains(fence.dot);
+  };
+  const bool drops_early = std::ranges::any_of(string.fences, is_early);
+  const crdt::Hlc stamp = term_.next_stamp();
+  partition.data().set_time(stamp.wall_ms());
+  const auto bytes = encode(removal, passed);
+  if (bytes && committer_.commit({key, dot, {stamp, {}, *bytes}, &removal, false}) == Merged::merged &&
+      drops_early)
+    ++term_.work.counted.fences_dropped[key.database()];
 }
 
 }  // namespace atolldb::region

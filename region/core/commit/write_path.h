@@ -33,9 +33,12 @@ class WritePath {
   // Removes the values of the key that had expired by `covered_ms`. Returns when to look at the key again, or
   // crdt::kNever.
   uint64_t remove_expired(KeyView key, uint64_t covered_ms);
+  // Removes the fences of the key's stored string row that a horizon has passed, or all of them if
+  // `is_forced`. Does nothing if the removal has to wait.
+  void remove_fences(KeyView key, const crdt::Row& string, bool is_forced);
 
   // Adds the update's dependencies and encodes it. Fails if it exceeds a limit or a node could not read it.
-  Result<Bytes> encode(crdt::Delta& delta);
+  Result<Bytes> encode(crdt::Delta& delta) { return encode(delta, term_.horizon); }
   // Builds the pending answer for a request that has written.
   PendingAnswer answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                           Response&& response) const;
@@ -64,6 +67,7 @@ class WritePath {
     std::shared_ptr<const KeyUncommitted> earlier;
   };
 
+  Result<Bytes> encode(crdt::Delta& delta, const crdt::DotSet& passed_fences);
   bool answer_by_id(const Request& request, const ReplyTo& to, Instant deadline, BytesView request_id);
   void answer_inquiry(const Request& inquiry, const ReplyTo& to, Instant deadline);
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);

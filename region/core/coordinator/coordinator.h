@@ -64,6 +64,10 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Removes the values of the key that had expired by `covered_ms`. Returns when to look at the key again, or
   // crdt::kNever. Requires: active().
   uint64_t remove_expired(KeyView key, uint64_t covered_ms);
+  // See WritePath::remove_fences(). Requires: active().
+  void remove_fences(KeyView key, const crdt::Row& string, bool is_forced) {
+    if (!is_in_use(key)) writes_.remove_fences(key, string, is_forced);
+  }
   // Returns whether a draft, a pending write or a merge in steps may still change the key.
   bool is_in_use(KeyView key) const;
   KeyScheduler& scheduler() { return scheduler_; }

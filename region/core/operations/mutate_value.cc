@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/printable.h"
+#include "crdt/replica/fencing.h"
 #include "crdt/replica/key_state.h"
 #include "crdt/rows/totals.h"
 #include "crdt/types/sets/sets.h"
@@ -17,6 +18,7 @@
 #include "region/request/dispatch.h"
 #include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
+#include "region/request/request_own_keys.h"
 #include "region/request/request_resolve.h"
 
 namespace atolldb::region {
@@ -59,6 +61,21 @@ Result<crdt::Mutation> call_write_handler(crdt::Replica& data, const Request& re
   };
   return call_handler<OpSite::value, OpEffect::write>(request.op, unknown, data, request, dot, stamp);
 }
+
+// Returns whether the write is a delete that has to win against concurrent strings (rule 107). A DEL of an
+// absent key counts, because another region may be filling the key.
+bool needs_fence(const crdt::Replica& data, const Request& request, const crdt::Mutation& mutation) {
+  if (((data.origin().fenced_databases >> request.key.database()) & 1) == 0 || is_own(request.key))
+    return false;
+  if (request.op == Op::del) {
+    if (arg::OfRenamedKey::of(request)) return mutation.delta.has_value();
+    return !arg::SparesExpired::of(request) && std::ranges::none_of(kCountsOfTypes, [&](const auto& one) {
+      return arg::OnlyTypeOf::of(request) == one.first;
+    });
+  }
+  const bool may_delete = request.op == Op::getdel || request.op == Op::getex || request.op == Op::expire;
+  return may_delete && mutation.delta && mutation.delta->parts.front().name == crdt::header_row();
+}
 }  // namespace
 
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
@@ -69,6 +86,8 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
     name_key_in(error.message, request.key.bytes());
     mutation = std::move(error);
   }
+  if (mutation && needs_fence(data, request, *mutation))
+    crdt::ask_for_fence(data, request.key, dot, *mutation);
   return mutation;
 }
 

@@ -15,7 +15,9 @@ bool asks_only_some() { return canary("horizon_by_some"); }
 std::optional<Horizon> Horizons::report(const crdt::DotSet& seen) {
   if (!term_.quorum.has_all_promises() && !asks_only_some()) return std::nullopt;
   if (!seen_by_all().covers(seen)) return std::nullopt;
-  return Horizon{term_.partition.id, seen, term_.partition.data().clock(), confirm_revision()};
+  crdt::DotSet issued = term_.partition.data().clock();
+  for (const auto& [dot, write] : term_.partition.conditional.pending()) issued.insert(dot);
+  return Horizon{term_.partition.id, seen, std::move(issued), confirm_revision()};
 }
 
 // Returns the latest topology revision that declared a region dead, if all replicas have voted for this epoch
@@ -81,12 +83,18 @@ void Horizons::on_answer(RegionId region, const Horizon& answer) {
 }
 
 void Horizons::finish() {
+  if (canary("fence_needs_no_horizon")) {
+    term_.horizon = term_.partition.commits.committed();
+    term_.horizon_at = term_.now();
+  }
   const auto has_answered = [](const auto& one) { return one.second; };
   if (!std::ranges::all_of(round_->answered, has_answered)) return;
   const Horizon found = round_->found;
   if (!term_.partition.note_horizon(found.seen, found.issued, term_.partition.commits.committed())) return;
   if (round_->lets_totals_fold) term_.partition.data().note_stable_floors(crdt::floors_of(found.seen));
   round_.reset();
+  term_.horizon = found.seen;
+  term_.horizon_at = term_.now();
   term_.partition.data().give_up_tails(found.seen);
   term_.partition.retire_given_up(found.revision, found.issued);
   for (const Follower& follower : term_.quorum.followers())

@@ -5,7 +5,8 @@
 // is a *horizon*: every update issued after the answers has seen all updates that the question named.
 //
 // The same round finds out which updates of regions that were declared dead exist anywhere, so that replicas
-// can stop waiting for further updates of those regions (rule 30 of docs/internals/replication.md).
+// can stop waiting for further updates of those regions (rule 30 of docs/internals/replication.md). A
+// horizon also ends the fences of deletes (rule 107).
 //
 // This class has no timer. Replicas that need a horizon keep asking, and each request advances the round.
 

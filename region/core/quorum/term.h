@@ -34,6 +34,10 @@ struct Term {
   const Replies replies;
   bool active = false;  // The candidate has won the election.
   uint64_t syncs = 0;   // Counts the anti-entropy syncs that were merged during this term.
+  // The latest horizon has passed these updates: all replicas have them, and all concurrent updates are
+  // committed here (horizons.h).
+  crdt::DotSet horizon = {};
+  Instant horizon_at{INT64_MIN};
 
   Instant now() const { return node.now.monotonic; }
   // Returns whether a corrupt row has been read. If so, the partition must not answer any request.

@@ -15,7 +15,11 @@ inline crdt::Origin origin_of(const NodeState& node) {
       .records_basis = node.topology.regions.size() > 1 && node.compatibility.allows(Feature::sibling_basis),
       .packed_from =
           node.compatibility.allows(Feature::packed_items) ? node.clears.merged_at_once_max : SIZE_MAX,
-      .has_extents = node.compatibility.allows(Feature::extents)};
+      .has_extents = node.compatibility.allows(Feature::extents),
+      .fenced_databases = node.has_other_regions() && node.compatibility.allows(Feature::database_settings)
+                              ? node.topology.fenced_databases()
+                              : uint16_t{0},
+      .cache_databases = node.topology.cache_databases()};
 }
 
 }  // namespace atolldb::region

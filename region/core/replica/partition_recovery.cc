@@ -289,6 +289,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   learns_in_ = state.learns_in;
   backlog.ages.restore(std::move(state.ages));
   conflicts.restore(start);
+  held_.fences.reload(id);
   if (held_.deadlines.reload(id)) data_.read_time().note_dated();
   note_checkpoint(std::nullopt);
   changes.configure(node_.topology);

@@ -76,7 +76,7 @@ struct OwnStart {
 // The rows of all partitions, and what is known about those rows.
 struct HeldRows {
   explicit HeldRows(storage::Store& store)
-      : deadlines(store), rows(store, deadlines, old_baselines, damaged) {}
+      : deadlines(store), fences(store), rows(store, deadlines, fences, old_baselines, damaged) {}
 
   // Partitions with a damaged row refuse reads until they are reset (docs/internals/hazards.md, 30, 38).
   std::set<PartitionId> damaged;
@@ -84,6 +84,7 @@ struct HeldRows {
   // partition with the oldest update comes first, so that later updates cannot starve it.
   std::vector<PartitionId> half_merged;
   DeadlineIndex deadlines;
+  FenceIndex fences;
   OldBaselines old_baselines;
   StoreRows rows;
   // For each leaf of the hash tree with missing rows (scrub.h), this records how often other replicas were

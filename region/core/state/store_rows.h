@@ -14,6 +14,7 @@
 #include "crdt/types/registers/plain_rows.h"
 #include "region/core/state/deadline_index.h"
 #include "region/core/state/dump_snapshots.h"
+#include "region/core/state/fence_index.h"
 #include "region/core/state/old_baselines.h"
 #include "storage/interface/store.h"
 
@@ -22,9 +23,13 @@ namespace atolldb::region {
 class StoreRows final : public crdt::IndexedRows {
  public:
   // When a damaged row is found, its partition is added to `damaged`.
-  StoreRows(storage::Store& store, DeadlineIndex& deadlines, OldBaselines& old_baselines,
+  StoreRows(storage::Store& store, DeadlineIndex& deadlines, FenceIndex& fences, OldBaselines& old_baselines,
             std::set<PartitionId>& damaged)
-      : store_(store), deadlines_(deadlines), old_baselines_(old_baselines), damaged_(damaged) {}
+      : store_(store),
+        deadlines_(deadlines),
+        fences_(fences),
+        old_baselines_(old_baselines),
+        damaged_(damaged) {}
 
   bool get(BytesView row_key, Bytes& row) override;
   void put(BytesView row_key, Bytes&& row, bool is_new) override;
@@ -42,6 +47,9 @@ class StoreRows final : public crdt::IndexedRows {
   void write(crdt::PlainRow&& row, storage::Batch& batch);
 
   void note_deadline(BytesView prefix, uint64_t at_ms) override { deadlines_.note(prefix, at_ms); }
+  void note_fences(BytesView prefix, uint32_t before_s, uint32_t after_s) override {
+    fences_.note(prefix, before_s, after_s);
+  }
   void note_old_baselines(BytesView row_key, uint64_t which) override { old_baselines_.note(row_key, which); }
   void note_late(size_t items) override { late_items_ += items; }
   uint64_t late_items() const { return late_items_; }
@@ -61,6 +69,7 @@ class StoreRows final : public crdt::IndexedRows {
 
   storage::Store& store_;
   DeadlineIndex& deadlines_;
+  FenceIndex& fences_;
   OldBaselines& old_baselines_;
   crdt::ChangedRows pending_;
   uint64_t late_items_ = 0, rows_written_ = 0, rows_erased_ = 0;

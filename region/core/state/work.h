@@ -2,6 +2,7 @@
 // Holds a node's work in flight, and everything that handling an event produces, apart from log records. All
 // parts of the protocol add to this state, and no part bases a decision on what other parts have added.
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -77,6 +78,10 @@ struct Work {
     uint64_t elections = 0;            // elections of a partition's coordinator that this node has won
     uint64_t overload_refusals = 0;    // requests that were refused after a long wait for admission (rule 77)
     Instant last_overload{INT64_MIN / 2};
+    using ByDatabase = std::array<uint64_t, kDatabases>;
+    ByDatabase evicted = {};            // keys that this node has evicted (rule 106)
+    ByDatabase evicted_oversized = {};  // those of them that alone exceeded their partition's share
+    ByDatabase fences_dropped = {};     // keys whose fences this node has removed before a horizon (rule 107)
 
     void note_overload(Instant now, uint64_t refused) {
       overload_refusals += refused;

@@ -1,0 +1,114 @@
+#include "region/core/fence_removals.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/rows/fences.h"
+#include "region/core/state/cleanup_pace.h"
+#include "region/core/state/cut_off.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kFencesAStep = 32, kFencesBesideClients = 8;
+constexpr Duration kSurveyFencesEvery = Duration::millis(250), kFenceRoundEvery = Duration::seconds(2);
+// Each region waits one turn longer than the previous region, so that usually only one region removes a
+// fence.
+constexpr uint64_t kFenceAgeMinS = 2, kFenceTurnS = 15;
+// A horizon normally passes a fence within this time. Followers look for outdated entries only afterwards.
+constexpr uint64_t kFenceOverdueS = 30;
+constexpr uint64_t kFenceBytesOfFullDisk = 1U << 20;  // Fewer fences would free no useful space.
+}  // namespace
+
+// A region that is still being added, or is closed for removal, must issue no updates.
+Coordinator* FenceRemovals::remover_of(Partition& partition) const {
+  Coordinator* coordinator = partition.coordinator();
+  return coordinator != nullptr && coordinator->active() && !coordinator->deposed() && node_.region_serves()
+             ? coordinator
+             : nullptr;
+}
+
+uint64_t FenceRemovals::due_until_s(bool removes) const {
+  const uint64_t now_s = node_.data_time_ms() / 1'000,
+                 turn = raw(topology::position_in_file(node_.topology, node_.region));
+  return now_s - std::min(now_s, removes ? kFenceAgeMinS + turn * kFenceTurnS : kFenceOverdueS);
+}
+
+bool FenceRemovals::must_make_room(Scope scope, uint32_t at_s) const {
+  const auto& [partition, database] = scope;
+  const uint64_t share = node_.topology.cache_share(database);
+  if (share > 0 && held_.fences.tally(partition, database).bytes > share / 2)
+    return !canary("fences_fill_cache");
+  return bytes_ > kFenceBytesOfFullDisk && at_s <= due_until_s(false) && has_full_replica(node_, partition);
+}
+
+void FenceRemovals::begin_passes() {
+  const Instant now = node_.now.monotonic;
+  next_survey_ = now + kSurveyFencesEvery;
+  std::erase_if(schedules_, [this](const auto& one) { return !held_.fences.scopes().contains(one.first); });
+  bytes_ = 0;
+  for (const auto& [scope, tally] : held_.fences.scopes()) bytes_ += tally.bytes;
+  for (const auto& [scope, tally] : held_.fences.scopes()) {
+    Schedule& schedule = schedules_[scope];
+    if (now < schedule.next || !partitions_.contains(scope.first)) continue;
+    Coordinator* remover = tally.keys > 0 ? remover_of(*partitions_.at(scope.first)) : nullptr;
+    const bool is_urgent = remover != nullptr && must_make_room(scope, tally.first_s);
+    if (tally.keys > 0 && tally.first_s > due_until_s(remover != nullptr) && !is_urgent) continue;
+    schedule.next = now + kFenceRoundEvery;
+    const bool has_horizon = remover != nullptr && remover->term().horizon_at >= schedule.began &&
+                             !remover->term().horizon.empty();
+    if ((remover == nullptr || has_horizon || is_urgent) && passes_.try_emplace(scope).second)
+      schedule.began = now;
+    if (remover != nullptr && (!has_horizon || is_urgent)) remover->horizons().advance();
+  }
+}
+
+// Returns whether the pass goes on. A follower only erases outdated entries, and stops at the first valid
+// one.
+bool FenceRemovals::continue_pass(Scope scope, Bytes& cursor, size_t& keys_left) {
+  Partition& partition = *partitions_.at(scope.first);
+  Coordinator* remover = remover_of(partition);
+  const size_t wanted = std::min(keys_left--, kFencesAStep);
+  const std::vector<FenceIndex::Entry> entries = held_.fences.read(scope, cursor, wanted);
+  for (const FenceIndex::Entry& entry : entries) {
+    const bool is_forced = remover != nullptr && must_make_room(scope, entry.at_s);
+    if (!is_forced && entry.at_s > due_until_s(remover != nullptr)) return false;
+    if (!node_.store.has_reserve() || (remover != nullptr && !remover->term().has_few_uncommitted(2)))
+      return false;
+    keys_left -= std::min<size_t>(keys_left, 1);
+    cursor = entry.name;
+    const crdt::Row string = crdt::stored_row(partition.rows(), entry.prefix, crdt::string_row());
+    const std::optional<Key> key = crdt::find_key(partition.rows(), entry.prefix);
+    if (!held_.damaged.empty()) return false;
+    if (const uint32_t first_s = crdt::first_fence_s(string); first_s != entry.at_s) {
+      storage::Batch batch;
+      held_.fences.note(entry.prefix, entry.at_s, first_s);
+      held_.fences.drain(batch);
+      journal_.commit_from_reserve(std::move(batch));
+    } else if (remover == nullptr) {
+      return false;
+    } else if (key && !canary("fences_stay")) {
+      remover->remove_fences(*key, string, is_forced);
+    }
+  }
+  return entries.size() == wanted;
+}
+
+// The step grows with the number of new fences, so that the removals keep pace with the deletes (rule 104).
+bool FenceRemovals::step(const std::function<void(Partition&)>& wake) {
+  if (node_.now.monotonic >= next_survey_) begin_passes();
+  const uint64_t added = held_.fences.added() - std::exchange(added_, held_.fences.added());
+  size_t keys_left = (work_.load.waiting > 0 ? kFencesBesideClients : kFencesAStep) +
+                     std::min<uint64_t>(2 * added, CleanupPace::kStepMax);
+  while (keys_left > 0 && !passes_.empty()) {
+    auto pass = passes_.upper_bound(last_);
+    if (pass == passes_.end()) pass = passes_.begin();
+    last_ = pass->first;
+    if (!continue_pass(last_, pass->second, keys_left)) passes_.erase(pass);
+    wake(*partitions_.at(last_.first));
+  }
+  return !passes_.empty();
+}
+
+}  // namespace atolldb::region
