@@ -297,3 +297,16 @@ TEST_CASE("clear in steps: a scan passes by thousands of rows that are left out,
   REQUIRE(b.rows.rows.empty());
   REQUIRE(b.replica.clock() == a.replica.clock());
 }
+
+TEST_CASE("syncs: erasing the rows of a background clear counts as no change") {
+  Site swept(1), sweeping(2, 1);
+  sweeping.take(swept.sadd("set", {"a", "b", "c"}));
+  sweeping.take(swept.del("set"));
+  const Digest before = sweeping.replica.digest();
+  exchange(swept, sweeping);
+  CHECK(sweeping.replica.digest() != before);
+  CHECK(sweeping.replica.synced_changes() == 0);
+  swept.set("string", "value");
+  exchange(swept, sweeping);
+  CHECK(sweeping.replica.synced_changes() == 1);
+}
