@@ -13,9 +13,9 @@ struct HeldRow {
   RowName name;
   Bytes row_key;
   Row row;
-  bool present = false;          // The row exists in the store.
-  bool changed = false;          // Its live dots or baselines have been modified.
-  std::optional<Digest> digest;  // the digest of the stored row
+  bool present = false;             // The row exists in the store.
+  bool changed = false;             // Its live dots or baselines have been modified.
+  std::optional<RowDigest> digest;  // the digest of the stored row
   DotSet context_before;
   uint64_t first_deadline = kNever;  // the stored row's earliest expiry time
   uint64_t first_field_ms = 0;       // FieldTimes::first_ms of the stored row, or 0 if it has no such times

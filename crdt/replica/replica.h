@@ -91,6 +91,8 @@ class Replica {
   Rows& rows() const { return rows_; }
   const LeafDigests& digests() const { return digests_; }
   LeafDigests& digests() { return digests_; }
+  // Returns the size of the database's values and timers, or nothing while the scrub is still measuring it.
+  std::optional<uint64_t> database_bytes(uint8_t database) const { return digests_.sizes().of(database); }
   const Sweeps& sweeps() const { return sweeps_; }
   const NamedItems& named_items() const { return named_; }
   ReadTime& read_time() const { return time_; }
@@ -127,7 +129,7 @@ class Replica {
   // This mutator implements DEL: it removes all that this replica holds of the key. `dot` must be unused.
   Result<Mutation> del(KeyView key, const Dot& dot, Hlc hlc);
   // Caches the rows that a mutator has read, so that the merge of its delta need not read them again.
-  using PlainFields = std::vector<std::pair<RowName, Digest>>;  // These rows have one value and no TTL.
+  using PlainFields = std::vector<std::pair<RowName, RowDigest>>;  // These rows have one value and no TTL.
   void remember(KeyState&& key, PlainFields&& fields = {});
   const Origin& origin() const { return origin_; }
   bool is_copy() const { return is_copy_; }  // Drafts and snapshots are copies.
@@ -165,8 +167,8 @@ class Replica {
   bool is_quiet() const { return scans_.empty() && waiting_.empty() && comparable(); }
   // Records the update `dot`, which changes one row's digest from `before` to `after`. The caller stores the
   // row. Requires: is_quiet(); the row is not a collection item, and has no expiry times or baselines.
-  void apply_row(const KeyPlace& key, BytesView row_key, const std::optional<Digest>& before,
-                 const Digest& after, const Dot& dot);
+  void apply_row(const KeyPlace& key, BytesView row_key, const std::optional<RowDigest>& before,
+                 const RowDigest& after, const Dot& dot);
 
   // -- Retired nodes (docs/internals/replication.md, rule 30). Their missing dots never arrive, so no context
   // or timer waits for those dots. Checkpoints omit this state, so call retire() again after restore().
@@ -345,12 +347,12 @@ class Replica {
   void merge_section(const Delta& delta, const SectionView& section);
   void store(const At& at, HeldRow& held, bool caller_indexes_members = false);
   void keep_name(BytesView prefix, KeyView key = {}) {
-    if (is_of_long_key(prefix) && !is_copy_) update_name(rows_, prefix, key);
+    if (is_of_long_key(prefix) && !is_copy_) digests_.account_name(prefix, update_name(rows_, prefix, key));
   }
   bool repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
                    const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted);
-  void account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
-               const std::optional<Digest>& after);
+  void account(uint32_t leaf, BytesView row_key, const std::optional<RowDigest>& before,
+               const std::optional<RowDigest>& after);
   void sweep_key(const Bytes& prefix, size_t rows_max);
   void strip_covered(const DotSet& covered);
   void strip_rows(const std::vector<Bytes>& row_keys);

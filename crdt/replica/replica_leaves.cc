@@ -45,14 +45,14 @@ LeafSurvey survey_leaf(Rows& rows, const LeafDigests& digests, uint32_t leaf) {
 
 }  // namespace
 
-void Replica::account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
-                      const std::optional<Digest>& after) {
+void Replica::account(uint32_t leaf, BytesView row_key, const std::optional<RowDigest>& before,
+                      const std::optional<RowDigest>& after) {
   if (!digests_.is_off()) digests_.account(leaf, row_key, before, after);
   scans_.note_change(leaf, row_key, before, after);
 }
 
-void Replica::apply_row(const KeyPlace& key, BytesView row_key, const std::optional<Digest>& before,
-                        const Digest& after, const Dot& dot) {
+void Replica::apply_row(const KeyPlace& key, BytesView row_key, const std::optional<RowDigest>& before,
+                        const RowDigest& after, const Dot& dot) {
   account(placement_.leaf_of(key.hash), row_key, before, after);
   clock_.insert(dot);
   remembered_.reset();
@@ -127,14 +127,14 @@ bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
     Bytes key;
     Row row;
     RowName name;
-    std::optional<Digest> digest, own;
+    std::optional<RowDigest> digest, own;
     bool missing = false;
   };
   ensure(!steps_, "a merge in steps ends before a repair");
   counted_keys_.clear();
   counts_.restart_leaf(*this, leaf);
   named_.restart_all();
-  std::map<Bytes, std::optional<Digest>, std::less<>> own;
+  std::map<Bytes, std::optional<RowDigest>, std::less<>> own;
   Digest sum;
   const auto note = [&](BytesView key, BytesView bytes) {
     const auto digest = digest_of_row(key, parse_row_key(key)->name.tag, bytes);
@@ -179,8 +179,8 @@ bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
 
   remembered_.reset();
   time_.forget_key();
-  const auto tell_checks = [&](BytesView key, const std::optional<Digest>& before,
-                               const std::optional<Digest>& after) {
+  const auto tell_checks = [&](BytesView key, const std::optional<RowDigest>& before,
+                               const std::optional<RowDigest>& after) {
     digests_.note_repaired(leaf, key, before, after);
     scans_.note_change(leaf, key, before, after);
   };

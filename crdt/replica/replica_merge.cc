@@ -174,7 +174,7 @@ bool hold_as_emptied(HeldRow& held, BytesView bytes, const Part& part, const See
   const std::optional<Dot> dot = collection_type(part.name.tag).plain_dot(bytes);
   if (!dot || !seen.contains(*dot) || find(part.live, *dot) != nullptr) return false;
   held.present = held.changed = true;
-  held.digest = hash_of(held.row_key, bytes.substr(0, bytes.size() - kPlainRowTail.size()));
+  held.digest = row_digest_of(held.row_key, bytes.substr(0, bytes.size() - kPlainRowTail.size()));
   return true;
 }
 

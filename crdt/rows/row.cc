@@ -237,16 +237,16 @@ uint64_t latest_deadline(BytesView bytes) {
   return timers > 0 ? 0 : latest;
 }
 
-std::optional<Digest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes) {
+std::optional<RowDigest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes) {
   return digest_of_row(row_key, tag, bytes, layout_of(bytes));
 }
 
-std::optional<Digest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes, const RowLayout& at) {
+std::optional<RowDigest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes, const RowLayout& at) {
   if (bytes[at.live] == kEmptyArray && !is_dated(bytes)) return std::nullopt;
   if (bytes[at.baseline] != kNil &&
       row_type(tag).digests_baselines(bytes.substr(at.live, at.context - at.live)))
-    return hash_of(row_key, bytes.substr(0, at.context));
-  return hash_of(row_key, bytes.substr(0, at.baseline));
+    return row_digest_of(row_key, bytes.substr(0, at.context));
+  return row_digest_of(row_key, bytes.substr(0, at.baseline));
 }
 
 }  // namespace atolldb::crdt

@@ -266,8 +266,8 @@ uint64_t latest_deadline(BytesView bytes);
 
 // What digests cover of an encoded row: its live dots, without context, and without a baseline that bears on
 // no live total (rule 12). Nothing: neither a live dot nor a timer. Requires: `bytes` is a row of that name.
-std::optional<Digest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes);
+std::optional<RowDigest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes);
 // The same for who has just encoded it.
-std::optional<Digest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes, const RowLayout& at);
+std::optional<RowDigest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes, const RowLayout& at);
 
 }  // namespace atolldb::crdt

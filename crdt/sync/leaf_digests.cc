@@ -104,7 +104,11 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
     const std::optional<RowKeyParts> row = parse_row_key(key);
     ensure(row.has_value(), "the store holds row keys");
     const uint32_t leaf = placement_.leaf_of(row->place.hash);
-    std::optional<Digest> digest = digest_of_row(key, row->name.tag, bytes);
+    const std::optional<RowDigest> sized = digest_of_row(key, row->name.tag, bytes);
+    const bool begins_long_key = is_of_long_key(key) && !last.starts_with(row->prefix);
+    sizes_.note_scrubbed(row->key.database(),
+                         bytes_of(sized) + (begins_long_key ? name_bytes(row->prefix) : 0));
+    std::optional<Digest> digest = sized;
     if (is_of_long_key(key) && named != row->prefix) {
       if (const std::optional<Key> name = find_key(rows, row->prefix)) {
         named = row->prefix;
@@ -131,6 +135,7 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   out.all = all;
   if (!all) return out;
   scrub_ = {};
+  sizes_.end_scrub();
   idle_known_ = true;
   return out;
 }
@@ -167,6 +172,7 @@ void LeafDigests::read(Reader& reader) {
   }
   for (const Digest& leaf : leaves()) root_ += leaf;
   idle_known_ = false;
+  restore_sizes({});
 }
 
 Bytes LeafDigests::Snapshot::encode_idle_sums() const {

@@ -19,6 +19,7 @@
 #include "crdt/encoding/leaf_check.h"
 #include "crdt/encoding/wire.h"
 #include "crdt/rows/rows.h"
+#include "crdt/sync/database_sizes.h"
 #include "crdt/sync/shared_vector.h"
 
 namespace atolldb::crdt {
@@ -51,17 +52,23 @@ class LeafDigests {
   }
 
   // Records that a row's digest changes from `before` to `after`.
-  void account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
-               const std::optional<Digest>& after) {
+  void account(uint32_t leaf, BytesView row_key, const std::optional<RowDigest>& before,
+               const std::optional<RowDigest>& after) {
     if (before) leaves_.change(leaf) -= *before, root_ -= *before;
     if (after) leaves_.change(leaf) += *after, root_ += *after;
     scrub_.change(leaf, row_key, before, after);
+    resize(row_key, bytes_of(after) - bytes_of(before));
   }
-  // Like account(), but tells only the scrub. A repair uses this while it fits the rows to the leaf's digest.
-  void note_repaired(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
-                     const std::optional<Digest>& after) {
+  // Like account(), but keeps the leaf's digest, to which a repair is fitting the rows.
+  void note_repaired(uint32_t leaf, BytesView row_key, const std::optional<RowDigest>& before,
+                     const std::optional<RowDigest>& after) {
     scrub_.change(leaf, row_key, before, after);
+    resize(row_key, bytes_of(after) - bytes_of(before));
   }
+  // Records that a long key has gained (1) or lost (-1) its name entry.
+  void account_name(BytesView prefix, int entries) { resize(prefix, entries * name_bytes(prefix)); }
+  const DatabaseSizes& sizes() const { return sizes_; }
+  void restore_sizes(const std::vector<uint64_t>& image) { sizes_.restore(image, root_ == Digest()); }
   void set_leaf(uint32_t leaf, const Digest& digest);
   // Updates the leaf's idle sum when old_baselines() of a row changes from `before` to `after`.
   void account_idle(uint32_t leaf, BytesView row_key, uint64_t before, uint64_t after);
@@ -90,11 +97,20 @@ class LeafDigests {
     Bytes encode_idle_sums() const;
   };
   Snapshot snapshot() const { return {leaves_, idle_known_ ? idle_ : SharedVector<uint64_t>()}; }
-  // Requires: this object is new. The idle sums are unknown afterwards.
+  // Requires: this object is new. The idle sums and the sizes are unknown afterwards.
   void read(Reader& reader);
   Status restore_idle_sums(BytesView bytes);
 
  private:
+  static int64_t bytes_of(const std::optional<RowDigest>& row) { return row ? row->bytes : 0; }
+  static int64_t name_bytes(BytesView prefix) {
+    return static_cast<int64_t>(size_in_fingerprint(key_in(prefix).bytes()));
+  }
+  void resize(BytesView row_key, int64_t bytes) {
+    if (bytes != 0)
+      sizes_.change(key_in(row_key).database(), bytes, !scrub_.at().empty() && row_key <= scrub_.at());
+  }
+
   PartitionId partition_;
   Placement placement_;
   SharedVector<Digest> leaves_;
@@ -102,6 +118,7 @@ class LeafDigests {
   SharedVector<uint64_t> idle_;
   bool idle_known_ = true;
   LeafCheck scrub_;
+  DatabaseSizes sizes_;
 };
 
 }  // namespace atolldb::crdt

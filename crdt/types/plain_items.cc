@@ -21,7 +21,7 @@ namespace {
 
 // The stored row that a plain part replaces. The digest is empty if there is no row.
 struct ReplacedItem {
-  std::optional<Digest> digest;
+  std::optional<RowDigest> digest;
   uint64_t until_ms = kNever;
   Bytes sort_key = {};  // of a member of a sorted set
 };
@@ -106,19 +106,25 @@ bool read_plain_update(BytesView bytes, PlainUpdate& update) {
 
 // -- The coordinator's description has one string for each key, with one entry for each of its first parts.
 
+// Format 15 has neither the array nor the size. A replica that meets the other format reads the rows itself.
+constexpr size_t kReplacedFields = 5;
+
 // An absent row gets no description, because the coordinator may have lost the row unknowingly.
 void write_replaced(Writer& writer, const ReplacedItem& item) {
   constexpr size_t kSortKeyBytesMax = 128;
   if (!item.digest || item.sort_key.size() > kSortKeyBytesMax) return writer.nil();
+  writer.array(kReplacedFields);
   writer.uint(item.digest->high);
   writer.uint(item.digest->low);
+  writer.uint(item.digest->bytes);
   writer.uint(item.until_ms == kNever ? 0 : item.until_ms);
   writer.bin(item.sort_key);
 }
 
 bool read_replaced(Reader& reader, ReplacedItem& item) {
   if (reader.at_end() || reader.try_nil()) return false;
-  const Digest digest{reader.uint(), reader.uint()};
+  if (reader.array() != kReplacedFields) reader.fail("an item is described in another format");
+  const RowDigest digest{{reader.uint(), reader.uint()}, static_cast<uint32_t>(reader.uint(UINT32_MAX))};
   const uint64_t until_ms = reader.uint(kDeadlineMax);
   const BytesView sort_key = reader.bin();
   if (reader.ok()) item = {digest, until_ms == 0 ? kNever : until_ms, Bytes(sort_key)};

@@ -18,6 +18,8 @@ region_core_with_canaries = files(
   'cluster/peers.cc',
   'cluster/rings.cc',
   'cluster/suspicion.cc',
+  'commit/eviction_sample.cc',
+  'commit/evictions.cc',
   'commit/pending_answers.cc',
   'commit/read_path.cc',
   'commit/retries.cc',

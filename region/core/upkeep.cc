@@ -12,6 +12,7 @@ constexpr size_t kForgetASecond = 20'000;
 constexpr size_t kForgetAtOnce = 2'000;
 constexpr size_t kIndexLooksATick = 64, kIndexRowsATick = 512;
 constexpr size_t kTrimmedATick = 256;  // The unit is a block of a change index.
+constexpr size_t kEvictedAStep = 32, kEvictedBesideClients = 8;
 constexpr uint64_t kFeedHourMs = 3'600'000;
 constexpr size_t kCountedAStep = 1024;  // rows
 constexpr Duration kCountEvery = Duration::millis(4);
@@ -40,6 +41,7 @@ void forget_surplus_receipts(const Partitions& partitions) {
 void Upkeep::step() {
   if (node_.now.monotonic >= next_sweep_) sweep();
   if (node_.now.monotonic >= next_removal_) remove_expired();
+  if (node_.now.monotonic >= next_eviction_) evict();
   if (node_.now.monotonic >= next_count_) count_items();
 }
 
@@ -63,6 +65,7 @@ void Upkeep::survey() {
   look_for_sweeps();
   forget_surplus_receipts(partitions_);
   if (node_.topology.feed_hours == 0) trim_changes();  // The feed may have been on earlier.
+  if (next_eviction_ == Instant::never()) evict();
   if (next_count_ == Instant::never()) count_items();
   if (next_removal_ == Instant::never()) remove_expired();
 }
@@ -144,6 +147,21 @@ void Upkeep::remove_expired() {
   const bool has_fence_work = all_whole && fence_removals_.step(wake_);
   if (removed || dropped || stripped || has_fence_work)
     next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
+}
+
+// A step visits all partitions, so steps follow each other quickly only while an old excess is being removed.
+void Upkeep::evict() {
+  next_eviction_ = Instant::never();
+  if (node_.topology.cache_databases() == 0 || !knows_its_data()) return;
+  size_t unearned = work_.load.waiting > 0 ? kEvictedBesideClients : kEvictedAStep;
+  auto at = partitions_.upper_bound(evicted_);
+  for (size_t left = partitions_.size(); left > 0; --left, ++at) {
+    if (at == partitions_.end()) at = partitions_.begin();
+    if (unearned > 0) evicted_ = at->first;
+    Coordinator* coordinator = at->second->coordinator();
+    if (coordinator != nullptr && coordinator->evictions().step(unearned)) wake_(*at->second);
+  }
+  if (unearned == 0) next_eviction_ = node_.now.monotonic + Removals::kEvery;
 }
 
 // Builds the conflict indexes, a few partitions at a time. A partition with a complete index costs one check.

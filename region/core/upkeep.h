@@ -37,7 +37,7 @@ class Upkeep {
         comparisons_(node, work, journal, held, partitions) {}
 
   // Steps that are due before the next tick; step() takes them.
-  Instant next_step() const { return std::min({next_sweep_, next_removal_, next_count_}); }
+  Instant next_step() const { return std::min({next_sweep_, next_removal_, next_eviction_, next_count_}); }
   void step();
   void tick();
   // Nothing is under way.
@@ -58,6 +58,7 @@ class Upkeep {
   void look_for_sweeps();
   void sweep();
   void remove_expired();
+  void evict();
   void index_conflicts();
   void spill_snapshots();
   void trim_changes();
@@ -82,6 +83,8 @@ class Upkeep {
   PartitionId counted_{};  // whose collections were counted last
   Removals removals_;
   Instant next_removal_;
+  PartitionId evicted_{};  // This partition was the last to get unearned evictions.
+  Instant next_eviction_ = Instant::never();
   ExpirySurveys expiry_surveys_;
   FenceRemovals fence_removals_;
   Scrub scrub_;

@@ -34,7 +34,7 @@ test('cluster disasters, all combinations', python, args: [files('disasters_test
   depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'long', timeout: 3600)
 # The longest tests start first.
 priority = 100
-foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
+foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'cleanup', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
                 'slow_disk', 'events', 'slowlog', 'races', 'weak', 'library', 'guide', 'http', 'http_retries', 'dev', 'session', 'redis_clients', 'resp', 'conflicts', 'overload', 'signed_in', 'encrypted', 'drill',
                 'compaction', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'whole_keys', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'following', 'spellings', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
   test('cluster ' + name.replace('_', ' '), python,
@@ -50,7 +50,7 @@ foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_ki
 endforeach
 
 # These files have cases that only the suite long runs, or runs at their full size (cluster.py: LONG_RUN).
-foreach name : ['ways_out', 'crossed', 'leaving', 'members', 'disk_full', 'cut', 'disk', 'node_kill', 'alerts', 'http', 'redis_clients', 'operators', 'following', 'events', 'slowlog', 'races']
+foreach name : ['ways_out', 'crossed', 'leaving', 'members', 'disk_full', 'cleanup', 'cut', 'disk', 'node_kill', 'alerts', 'http', 'redis_clients', 'operators', 'following', 'events', 'slowlog', 'races']
   test('cluster ' + name.replace('_', ' ') + ', full size', python,
     args: [files(name + '_test.py')],
     env: full_size_environment,

@@ -56,7 +56,7 @@ struct Ways {
       return;
     }
     ++plain;
-    const std::optional<Digest> before = at->before;
+    const std::optional<RowDigest> before = at->before;
     PlainRow row;
     const Bytes delta =
         set_plain(shorter.replica, std::move(*at), key, value, dot, stamp, form, row, until_ms);
@@ -125,6 +125,7 @@ struct Ways {
       REQUIRE(site->replica.dated() == longer.replica.dated());
       REQUIRE(site->replica.clock() == longer.replica.clock());
       REQUIRE(site->replica.digest() == longer.replica.digest());
+      REQUIRE(site->replica.database_bytes(0) == longer.replica.database_bytes(0));
       for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf)
         REQUIRE(site->replica.digests().leaf(leaf) == longer.replica.digests().leaf(leaf));
     }

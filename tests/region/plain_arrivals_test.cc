@@ -32,7 +32,7 @@ struct ArrivalReplica : testing::CoordinatorRig {
     const auto arrival = partition.prepare_arrival(epoch, entry);
     if (auto set = arrival ? partition.prepare_arriving_set(entry, {}) : std::nullopt) {
       if (set->may_name_row) append.over = set->place.before ? Append::Over::string : Append::Over::nothing;
-      append.replaced = set->place.before.value_or(crdt::Digest());
+      append.replaced = set->place.before.value_or(crdt::RowDigest());
       partition.merge(epoch, entry, *set);
       ++fast_sets;
     } else if (arrival && partition.merge(epoch, entry, *arrival) == Merged::merged) {

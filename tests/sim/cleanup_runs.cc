@@ -126,6 +126,85 @@ void full_regions_recover(uint64_t seed, uint32_t nodes) {
     expect(s.call(0, s.request(Op::get, session(machine))).found, "an extended key is lost");
 }
 
+constexpr uint64_t kCacheBytes = 256U << 10;
+
+// Database 0 is a cache, and shares its only partition with database 1.
+class EvictionStage : public CleanupStage {
+ public:
+  EvictionStage(uint64_t seed, uint32_t regions, uint32_t nodes)
+      : CleanupStage(with_cache(seed, regions, nodes)) {}
+
+  uint64_t percent(uint32_t machine) { return 100 * cache_bytes(machine) / kCacheBytes; }
+  uint64_t cache_bytes(uint32_t machine) { return status(machine)["databases"][0]["bytes"].get<uint64_t>(); }
+  void expect_size(uint32_t machine, uint64_t percent_min) {
+    const uint64_t found = percent(machine);
+    expect(found >= percent_min && found <= 110,
+           "the cache has " + std::to_string(found) + " % of its limit");
+  }
+  void fill(const std::vector<uint32_t>& writers, int turns) {
+    while (turns-- > 0) {
+      for (const uint32_t machine : writers) write_pages(machine, 4, 0, 1'000);
+      world.run_for(Duration::millis(2));
+    }
+  }
+
+ private:
+  static WorldOptions with_cache(uint64_t seed, uint32_t regions, uint32_t nodes) {
+    WorldOptions out = options(seed, regions, nodes);
+    out.partitions = 1;
+    out.by_slots = true;
+    out.clears.at_once_max = 100;
+    out.databases = {{0, kCacheBytes, true}};
+    return out;
+  }
+};
+
+void cache_beside_large_database(uint64_t seed) {
+  EvictionStage s(seed, 1, 1);
+  constexpr size_t kCarts = 5'000;
+  for (size_t i = 0; i < kCarts; ++i) s.call(0, s.request(Op::set, Key(s.page(i), 1), 0, 100));
+  s.fill({0}, 100);
+  for (int i = 0; i < 100; ++i) {
+    s.call(0, s.request(Op::get, s.page(399)));
+    s.fill({0}, 3);
+    s.expect_size(0, 90);
+  }
+  expect(s.call(0, s.request(Op::get, s.page(399))).found, "a key is evicted although it is read often");
+  expect(s.done == s.started, "a cache has refused a write");
+  for (size_t i = 0; i < kCarts; ++i)
+    expect(s.call(0, s.request(Op::get, Key(s.page(i), 1))).found, "another database has lost a key");
+}
+
+void cache_across_cut(uint64_t seed) {
+  EvictionStage s(seed, 2, 1);
+  s.world.cut(0, 1);
+  s.fill({0, 1}, 300);
+  for (const uint32_t machine : {0U, 1U}) s.expect_size(machine, 90);
+  s.world.kill(0, false);
+  s.world.start(0);
+  s.world.join(0, 1);
+  s.world.run_for(Duration::seconds(20));
+  expect(s.world.converged() && s.cache_bytes(0) == s.cache_bytes(1), "the regions differ");
+  s.expect_size(0, 50);
+  for (int i = 0; i < 200; ++i) {
+    s.fill({0, 1}, 1);
+    s.world.run_for(Duration::millis(50));
+  }
+  s.expect_size(0, 80);
+}
+
+void large_key_is_evicted(uint64_t seed) {
+  EvictionStage s(seed, 1, 1);
+  region::Request add = s.request(Op::sadd, Bytes("large"));
+  for (size_t i = 0; i < 1'500; ++i) add.args.push_back(s.page(i));
+  s.call(0, std::move(add));
+  const uint64_t of_set = s.cache_bytes(0);
+  s.world.run_for(Duration::seconds(1));
+  for (int i = 0; i < 3; ++i) s.call(0, s.request(Op::set, s.page(i), 0, (kCacheBytes - of_set / 2) / 3));
+  s.world.run_for(Duration::seconds(2));
+  expect(s.world.rows_stored(0) == 3, "the cache has not evicted exactly its oldest key");
+}
+
 struct CleanupRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -134,6 +213,9 @@ struct CleanupRun {
 constexpr std::array kCleanupRuns{
     CleanupRun{"cleanup: late loop", removal_in_late_loop},
     CleanupRun{"cleanup: burst", burst_is_removed_once},
+    CleanupRun{"cleanup: small cache", cache_beside_large_database},
+    CleanupRun{"cleanup: cache across a cut", cache_across_cut},
+    CleanupRun{"cleanup: large victim", large_key_is_evicted},
     CleanupRun{"cleanup: full node", [](uint64_t seed) { full_region_recovers(seed, 1); }},
     CleanupRun{"cleanup: full region", [](uint64_t seed) { full_region_recovers(seed, 3); }},
     CleanupRun{"cleanup: full follower", full_follower_recovers},

@@ -16,10 +16,10 @@ namespace atolldb::crdt::counters {
 struct PlainAdd {
   PlainHead head;
   KeyPlace place;
-  Bytes row_key;                 // of the actor's total
-  std::optional<Digest> before;  // of that row, if it exists
-  uint64_t after_add = 0;        // the counter of the total in that row
-  PlainTotal total;              // the actor's new total
+  Bytes row_key;                    // of the actor's total
+  std::optional<RowDigest> before;  // of that row, if it exists
+  uint64_t after_add = 0;           // the counter of the total in that row
+  PlainTotal total;                 // the actor's new total
 };
 
 // At the coordinator: prepares the increment, and sets `sum` to the counter's new value.

@@ -113,8 +113,8 @@ std::optional<TotalRow> read_total_row(BytesView row) {
   return TotalRow{live, baseline.has_value(), shown.sum};
 }
 
-Digest digest_of_plain(BytesView row_key, BytesView row) {
-  return hash_of(row_key, row.substr(0, row.size() - kPlainRowTail.size()));
+RowDigest digest_of_plain(BytesView row_key, BytesView row) {
+  return row_digest_of(row_key, row.substr(0, row.size() - kPlainRowTail.size()));
 }
 
 Bytes encode_lone_row(BytesView live, uint64_t until_ms) {
@@ -139,7 +139,8 @@ bool has_only_earlier_unseen(const DotSet& clock, const DotSet& seen, const Dot&
 }
 
 PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
-                     const std::optional<Digest>& before, BytesView live, const Dot& dot, uint64_t until_ms) {
+                     const std::optional<RowDigest>& before, BytesView live, const Dot& dot,
+                     uint64_t until_ms) {
   PlainRow out{std::move(row_key), encode_lone_row(live, until_ms)};
   replica.apply_row(place, out.key, before, digest_of_plain(out.key, out.row), dot);
   return out;

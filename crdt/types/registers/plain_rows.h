@@ -55,7 +55,7 @@ std::optional<TotalRow> read_total_row(BytesView row);
 // Reads a total as rows and updates encode it. Returns nothing if the total is decimal or invalid.
 std::optional<PlainTotal> read_plain_total(Reader& reader);
 
-Digest digest_of_plain(BytesView row_key, BytesView row);
+RowDigest digest_of_plain(BytesView row_key, BytesView row);
 // `live` is the encoding of the row's live dot, and `until_ms` is kNever or a lone deadline.
 Bytes encode_lone_row(BytesView live, uint64_t until_ms);
 
@@ -65,7 +65,7 @@ bool has_only_earlier_unseen(const DotSet& clock, const DotSet& seen, const Dot&
 // Merges the update `dot`, which replaces the row with the digest `before`, except for storing the new row.
 // `live` is the encoding of the new row's live dot. Requires: replica.is_quiet().
 PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
-                     const std::optional<Digest>& before, BytesView live, const Dot& dot,
+                     const std::optional<RowDigest>& before, BytesView live, const Dot& dot,
                      uint64_t until_ms = kNever);
 
 // The fields of an update before its contexts. The key borrows from the encoded update.

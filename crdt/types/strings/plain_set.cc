@@ -29,7 +29,7 @@ bool is_encoding_of(const DotSet& clock, BytesView encoded) {
 struct ReplacedString {
   Dot dot;
   uint64_t until_ms = kNever;
-  Digest digest;
+  RowDigest digest;
 };
 
 // Reads a string's row, or its summary.
@@ -39,7 +39,8 @@ std::optional<ReplacedString> read_replaced(BytesView row_key, BytesView stored)
     const std::optional<Outline> outline = outline_of(stored, unused);
     const std::optional<LoneString> lone = outline ? read_lone_string(outline->row) : std::nullopt;
     if (!outline || !lone) return std::nullopt;
-    return ReplacedString{lone->dot, lone->until_ms, outline->digest};
+    const auto bytes = static_cast<uint32_t>(row_key.size() + outline->value.offset + outline->value.length);
+    return ReplacedString{lone->dot, lone->until_ms, {outline->digest, bytes}};
   }
   const std::optional<LoneString> old = read_lone_string(stored);
   if (!old) return std::nullopt;
@@ -71,7 +72,8 @@ bool has_empty_leaf(const Replica& replica, const KeyPlace& key) {
 // A SET with a TTL needs the old expiry time, or each renewal would add an entry to the expiry index.
 bool may_skip_read(const Replica& replica, const KeyPlace& key, const PlainDelta& delta,
                    const FoundRow& found) {
-  return found.digest ? delta.until_ms == kNever : found.is_own || has_empty_leaf(replica, key);
+  return found.digest ? delta.until_ms == kNever && found.digest->bytes != 0
+                      : found.is_own || has_empty_leaf(replica, key);
 }
 
 }  // namespace
@@ -136,7 +138,7 @@ std::optional<PlainDelta> read_plain(BytesView delta) {
 // has found no row, it may have lost the row unknowingly, while this replica's digest still counts the row.
 // This replica then reads the key itself, unless the key's whole leaf of the Merkle tree is empty.
 std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& delta,
-                                      const std::optional<Digest>& before) {
+                                      const std::optional<RowDigest>& before) {
   if (!replica.is_quiet() ||
       (!is_encoding_of(replica.clock(), delta.context) && !canary("plain_set_on_another_clock")))
     return std::nullopt;

@@ -13,9 +13,9 @@ namespace atolldb::crdt::strings {
 // Where a plain SET writes.
 struct PlainPlace {
   KeyPlace key;
-  Bytes prefix;                  // the prefix that all row keys of the key share
-  std::optional<Digest> before;  // the digest of the row that the SET replaces, if there is one
-  uint64_t until_ms = kNever;    // the expiry time of that row, if the row has been read
+  Bytes prefix;                     // the prefix that all row keys of the key share
+  std::optional<RowDigest> before;  // the digest of the row that the SET replaces, if there is one
+  uint64_t until_ms = kNever;       // the expiry time of that row, if the row has been read
 };
 
 // The value that a plain SET writes. Its expiry time is kNever, or a lone deadline (row_codec.h).
@@ -51,7 +51,7 @@ std::optional<PlainDelta> read_plain(BytesView delta);
 // Usually reads no row, because `before` is the digest of the row that the coordinator has found. Returns
 // nothing if the two replicas' version vectors differ; the delta must then take the general path.
 std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& delta,
-                                      const std::optional<Digest>& before);
+                                      const std::optional<RowDigest>& before);
 
 // -- At all replicas
 
@@ -62,8 +62,8 @@ std::optional<PlainDelta> check_plain(BytesView delta);
 // The row that the coordinator has found when it made the update. The coordinator vouches that no earlier
 // update of its actor changes the key, except those in the update's context.
 struct FoundRow {
-  std::optional<Digest> digest;  // This is empty if the key was absent.
-  bool is_own = false;           // This replica is that coordinator.
+  std::optional<RowDigest> digest;  // This is empty if the key was absent.
+  bool is_own = false;              // This replica is that coordinator.
 };
 // Returns nothing if the committed SET must take the general path. Reads no row if `found` still holds.
 std::optional<PlainPlace> place_of_committed(const Replica& replica, const PlainDelta& delta,

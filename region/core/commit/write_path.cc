@@ -34,11 +34,11 @@ constexpr const char* kNoRoom = "this node accepts no writes now: its disk or it
 constexpr const char* kNoSpaceForWrite =
     "this node's disk has no space for a write of this size; give the disk more space";
 constexpr const char* kReserveOnly =
-    "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, or "
-    "give the disk more space";
+    "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, "
+    "give the disk more space, or limit a cache with `atoll topology database NUMBER --cache SIZE`";
 constexpr const char* kReplicasFull =
     "the key accepts only deletes now: too many of its replicas have a full disk; delete what is not needed, "
-    "or give the disks more space";
+    "give the disks more space, or limit a cache with `atoll topology database NUMBER --cache SIZE`";
 // This limits the rows of a single write that cannot run as a large removal.
 constexpr size_t kPartsMax = 300'000;
 constexpr size_t kUncommittedOfKeyMax = 16'384;
@@ -233,7 +233,7 @@ bool WritePath::try_plain_set(Write& write) {
     return true;
   }
   const SetHints hints{.over = set->place.before ? Append::Over::string : Append::Over::nothing,
-                       .replaced = set->place.before.value_or(crdt::Digest()),
+                       .replaced = set->place.before.value_or(crdt::RowDigest()),
                        .forward = sender_has_value(term_.node, request, write.to) ? &write.to : nullptr,
                        .value_bytes = request.value.size()};
   const bool ends_watches = !canary("watch_misses_plain_set");

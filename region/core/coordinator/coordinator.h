@@ -21,6 +21,7 @@
 #include <string>
 #include <vector>
 
+#include "region/core/commit/evictions.h"
 #include "region/core/coordinator/incoming_updates.h"
 #include "region/core/quorum/handover_offer.h"
 #include "region/core/quorum/horizons.h"
@@ -78,6 +79,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   const PendingAnswers& answers() const { return answers_; }
   // Returns whether a script or transaction has or awaits any key, which it may lock against reads.
   bool has_claimed_keys() const { return !scheduler_.waits().locks().claims.empty(); }
+  Evictions& evictions() { return evictions_; }
   Horizons& horizons() { return horizons_; }
   SyncDelegation& delegation() { return delegation_; }
 
@@ -209,6 +211,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   HandoverOffer handover_;
   Horizons horizons_;
   SyncDelegation delegation_{term_};
+  Evictions evictions_{term_, writes_, committer_, [this](KeyView key) { return is_in_use(key); }};
   crdt::Hlc inherited_stamp_;
   bool has_lone_clients_;
   Instant recounted_{INT64_MIN / 2};

@@ -34,7 +34,7 @@ Merged IncomingUpdates::try_fast_paths(const Entry& entry) {
   if (!set) return commit_plain(*arrival, {});
   if (!set->may_name_row) return commit_plain(*set, {});
   return commit_plain(*set, {.over = set->place.before ? Append::Over::string : Append::Over::nothing,
-                             .replaced = set->place.before.value_or(crdt::Digest())});
+                             .replaced = set->place.before.value_or(crdt::RowDigest())});
 }
 
 // A large update takes long to decode, and may be offered again and again. Returns the result of enter(), if

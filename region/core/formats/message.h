@@ -177,7 +177,7 @@ struct Append {  // The coordinator asks a replica to log these updates under it
   // of the two. `replaced` is the digest of the overwritten row.
   using Over = Overwritten;
   Over over = Over::unsaid;
-  crdt::Digest replaced = {};
+  crdt::RowDigest replaced = {};
   // If this is not 0, the entry's delta ends before its value. The value is that of the request which the
   // receiver has forwarded under this token.
   uint64_t value_of_forward = 0;
@@ -187,11 +187,12 @@ struct Append {  // The coordinator asks a replica to log these updates under it
   uint64_t number = 0;
   [[gnu::flatten]] void fields(auto& io) {
     io(partition, epoch, entries);
-    const bool with_before = number != 0 || !before.empty();
+    const bool with_number = number != 0 || replaced.bytes != 0, with_before = with_number || !before.empty();
     io.behind(over != Append::Over::unsaid || with_before, over, replaced.high, replaced.low);
     io.behind(value_of_forward != 0 || with_before, value_of_forward);
     io.behind(with_before, before);
-    io.behind(number != 0, number);
+    io.behind(with_number, number);
+    io.behind(replaced.bytes != 0, replaced.bytes);
   }
 };
 struct Ack {  // Answers an Append with all dots that the replica has of the actors in that Append.

@@ -18,7 +18,7 @@ struct StreamedUpdate {
   Epoch epoch;
   Entry entry;
   Overwritten over = Overwritten::unsaid;
-  crdt::Digest replaced = {};
+  crdt::RowDigest replaced = {};
   uint64_t value_of_forward = 0;
   crdt::DotSet before = {};
 
@@ -29,9 +29,11 @@ struct StreamedUpdate {
   }
   [[gnu::flatten]] void fields(auto& io) {
     io(epoch, entry.stamp, entry.request_id, entry.delta, entry.verdict, over, replaced.high, replaced.low);
-    io.behind(value_of_forward != 0 || !entry.found_items.empty() || !before.empty(), value_of_forward,
+    const bool with_before = !before.empty() || replaced.bytes != 0;
+    io.behind(value_of_forward != 0 || !entry.found_items.empty() || with_before, value_of_forward,
               entry.found_items);
-    io.behind(!before.empty(), before);
+    io.behind(with_before, before);
+    io.behind(replaced.bytes != 0, replaced.bytes);
   }
 };
 void encode(const StreamedUpdate& update, Bytes& out);

@@ -59,6 +59,7 @@ Response read_value(crdt::Replica& data, const Request& request) {
 Response execute_read(const NodeState& node, Partition& partition, const Request& request, Bytes* memory) {
   if (partition.awaits_merge(request)) partition.finish_merge();
   if (partition.data().dated() || has_trait(request.op, op_table::kReadsTime)) partition.tell_time();
+  if (!canary("cache_ignores_reads")) partition.note_use(request.key);
   if (canary("expired_shown")) partition.data().set_time(0);
   if (has_trait(request.op, op_table::kShowsSiblings)) partition.conflicts.note_read();
   Response response = memory != nullptr ? read_string(partition.data(), request.key, memory)

@@ -17,7 +17,7 @@ namespace atolldb::region {
 // Extra information that the Append of a plain SET carries, so that replicas can merge it with less work.
 struct SetHints {
   Append::Over over = Append::Over::unsaid;
-  crdt::Digest replaced = {};
+  crdt::RowDigest replaced = {};
   // The node that forwarded the SET still has the value, so its Append omits the delta's last `value_bytes`.
   const ReplyTo* forward = nullptr;
   size_t value_bytes = 0;

@@ -62,8 +62,13 @@ void Scrub::tick() {
     if (!at_) return;
   }
   const auto at = partitions_.find(*at_);
-  if (should_yield() || read_next_step_ahead(node_.store, *at->second)) return;
-  const crdt::LeafDigests::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
+  // A cache cannot evict before its size is known.
+  const bool measures = !at->second->data().database_bytes(0);
+  const size_t haste = measures && node_.topology.cache_databases() != 0 ? 16 : 1;
+  if ((haste == 1 && should_yield()) || read_next_step_ahead(node_.store, *at->second)) return;
+  const crdt::LeafDigests::Checked checked =
+      at->second->data().check(haste * kRowsAStep, haste * kBytesAStep);
+  if (checked.all && measures) at->second->note_changed();
   held_.damaged.erase(*at_);  // No request has read the corrupt rows, so they only count as missing.
   work_.counted.rows_checked += checked.rows;
   note_missing(node_, held_, *at_, checked.differing);

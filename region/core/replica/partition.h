@@ -185,7 +185,7 @@ class Partition {
   Bytes describe_items(const Epoch& epoch, const crdt::Delta& delta, crdt::Hlc stamp) const;
   // These two prepare the updates of other nodes. `before` is the digest of the row that the SET replaced.
   std::optional<PlainSet> prepare_set(const Epoch& epoch, const Entry& entry,
-                                      const std::optional<crdt::Digest>& before);
+                                      const std::optional<crdt::RowDigest>& before);
   std::optional<crdt::counters::PlainAdd> prepare_add(const Epoch& epoch, const Entry& entry) const;
   // Merging a prepared update cannot fail. Afterwards, only the `head` of `set` or `add` is still valid.
   Merged merge(const Epoch& epoch, const Entry& entry, PlainSet& set);
@@ -218,6 +218,13 @@ class Partition {
   bool store_rows();
   // Takes the next step of ConflictIndex::build().
   size_t index_conflicts(size_t rows_max);
+
+  // Records that a client reads or writes the key, if its database is a cache.
+  void note_use(KeyView key) {
+    if (node_.topology.databases.empty()) return;
+    if (const uint64_t bytes = node_.topology.cache_bytes_max(key.database()); bytes != 0)
+      work_.recent_uses.note(data_.placement().place_in(id, key).hash, node_.data_time_ms(), bytes);
+  }
 
   // -- Epochs
 

@@ -133,7 +133,7 @@ std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const crdt::P
 }
 
 std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const Entry& entry,
-                                               const std::optional<crdt::Digest>& before) {
+                                               const std::optional<crdt::RowDigest>& before) {
   const auto delta = crdt::strings::read_plain(entry.delta);
   if (!delta || !takes_plain(epoch, delta->key) || !is_fresh(delta->dot, epoch, entry.stamp) ||
       !secure_space(entry.delta.size()))

@@ -54,10 +54,11 @@ struct State {
   Bytes changes;   // the state of the ChangeIndex
   bool is_half_merged = false;
   uint64_t merged_section = 0, unmerged_parts = 0;  // See Replica::UnfinishedMerge.
+  std::vector<uint64_t> sizes;  // Older programs skip these DatabaseSizes, and write the state without them.
   void fields(auto& io) {
     io(committed, confirmed, promised, stamp, lost_epoch, ids_forgotten_ms, ids, exchanging, sync.clock,
        sync.staged, sync.merged, sync.complete, data);
-    const bool has_changes = is_half_merged || !changes.empty(),
+    const bool has_merge = is_half_merged || !sizes.empty(), has_changes = has_merge || !changes.empty(),
                has_receipts = has_changes || !receipts.empty();
     const bool counted = has_receipts || !counts.empty(), aged = counted || !ages.empty();
     const bool applied = aged || !applied_by_quorum.empty(), differs = applied || !equal.empty();
@@ -74,7 +75,8 @@ struct State {
     io.behind(counted, counts);
     io.behind(has_receipts, receipts);
     io.behind(has_changes, changes);
-    io.behind(is_half_merged, is_half_merged, merged_section, unmerged_parts);
+    io.behind(has_merge, is_half_merged, merged_section, unmerged_parts);
+    io.behind(!sizes.empty(), sizes);
   }
 };
 
@@ -231,6 +233,7 @@ storage::MetaEncoder Partition::snapshot_state() const {
   state.is_half_merged = (merge.update != nullptr && checkpoints_respect_merges()) || has_abandoned_merge_;
   state.merged_section = has_abandoned_merge_ ? kAbandonedSection : merge.section;
   state.unmerged_parts = merge.left;
+  state.sizes = data_.digests().sizes().image();
   state.ages = backlog.ages.groups();
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
@@ -259,6 +262,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   if (!crdt::decode_typed(reader, elements, state) || !reader.done()) return reader.error("partition state");
   if (auto restored = data_.restore(state.data); !restored) return restored;
   if (auto restored = data_.digests().restore_idle_sums(state.idle_sums); !restored) return restored;
+  data_.digests().restore_sizes(state.sizes);
   if (auto restored = data_.restore_counts(state.counts); !restored) return restored;
   if (auto restored = changes.restore(state.changes); !restored) return restored;
   commits.restore(std::move(state.committed), std::move(state.applied_by_quorum));

@@ -24,6 +24,7 @@
 #include "region/core/state/pending_buffer.h"
 #include "region/core/state/received_numbers.h"
 #include "region/core/state/recent_deltas.h"
+#include "region/core/state/recent_uses.h"
 #include "region/core/state/script_turns.h"
 #include "region/core/state/session_stamps.h"
 #include "region/core/state/tracked_keys.h"
@@ -110,6 +111,7 @@ struct Work {
   LargeUpdates large_updates;  // the large updates that this node holds
   HugeUpdate huge_update;
   RecentDeltas recent_deltas;
+  RecentUses recent_uses;
   // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.
   std::weak_ptr<const KeyBatch> large_draft;
   SessionStamps sessions;

@@ -1,0 +1,94 @@
+#!/usr/bin/env python3
+"""Expired keys free full disks, and a cache keeps its size with keys of every type (rules 104 to 106)."""
+
+import contextlib
+import os
+import time
+from collections.abc import Callable
+
+from cluster import Cluster, ClusterTest, long_only, main, wait_until
+from resp_client import Client, Error
+from small_disk import SmallDisk
+
+LIMIT = 512 << 10
+ITEMS = [f"{number}:" + "x" * 400 for number in range(10)]
+WRITES: dict[str, Callable[[str], tuple[object, ...]]] = {
+    "string": lambda key: ("SET", key, "".join(ITEMS)),
+    "long name": lambda key: ("INCR", key + "".join(ITEMS)),
+    "extents": lambda key: ("SETRANGE", key, 100_000, "".join(ITEMS)),
+    "hash": lambda key: ("HSET", key, *(word for pair in enumerate(ITEMS) for word in pair)),
+    "set": lambda key: ("SADD", key, *ITEMS),
+    "sorted set": lambda key: ("ZADD", key, *(word for pair in enumerate(ITEMS) for word in pair)),
+    "list": lambda key: ("RPUSH", key, *ITEMS),
+    "stream": lambda key: ("XADD", key, "*", *ITEMS),
+}
+
+
+def cache_bytes(cluster: Cluster, node: str) -> int:
+    return int(cluster.status(node)["databases"][0]["bytes"])
+
+
+class Cleanup(ClusterTest):
+    def test_a_cache_keeps_its_size_across_a_cut_and_a_restart(self) -> None:
+        with Cluster(regions="eu,us", nodes=1, partitions=2) as cluster:
+            cluster.run("topology", "database", "1", "--cache", "512KiB", "-t", cluster.topology)
+            cluster.cut("eu", "us")
+            with Client(cluster.port("eu-1")) as client:
+                for number in range(100):
+                    client.call("SET", f"cart:{number}", "apples")
+                client.call("SELECT", 1)
+                for kind, write in WRITES.items():
+                    for number in range(400):
+                        self.assertNotIsInstance(client.call(*write(f"{kind}:{number}")), Error, kind)
+                    self.assertAlmostEqual(cache_bytes(cluster, "eu-1") / LIMIT, 0.9, delta=0.2, msg=kind)
+                    self.assertGreater(len(client.call("KEYS", f"{kind}:*")), 40, kind)
+            cluster.kill("eu-1")
+            cluster.start("eu-1")
+            cluster.heal()
+            cluster.atoll("digest", "--wait", "60")
+            wait_until("the sizes are equal", lambda: cache_bytes(cluster, "eu-1") == cache_bytes(cluster, "us-1"))
+            self.assertAlmostEqual(cache_bytes(cluster, "us-1") / LIMIT, 0.8, delta=0.3)
+            with Client(cluster.port("us-1")) as client:
+                self.assertEqual(client.call("DBSIZE"), 100)
+
+    def check_full_regions(self, nodes: int, seconds: int) -> None:
+        with Cluster(regions="eu,us", nodes=nodes, partitions=4, memtable_bytes=1 << 20) as cluster, \
+                contextlib.ExitStack() as stack:
+            for region in cluster.regions:
+                cluster.kill(region)
+                for node in cluster.names(region):
+                    stack.enter_context(SmallDisk(cluster.node_dir(node)))
+                stack.callback(cluster.kill, region)
+                cluster.start(region)
+            clients = [stack.enter_context(Client(cluster.port(f"{region}-1"))) for region in cluster.regions]
+            expiry = int(time.time()) + seconds
+            clients[0].call("SET", "session", "user=7", "EXAT", expiry)
+            wait_until("us has the session", lambda: clients[1].call("GET", "session") == b"user=7")
+            cluster.cut("eu", "us")
+            self.assertEqual(clients[1].call("EXPIRE", "session", 3600), 1)
+            for side, client in enumerate(clients):
+                for number in range(3000):
+                    if isinstance(client.call("SET", f"{side}:{number}", os.urandom(60_000), "EXAT", expiry), Error):
+                        break
+                else:
+                    self.skipTest("the keys have expired before the disks were full")
+            cluster.heal()
+            for side, client in enumerate(clients):
+                wait_until("a key has expired", lambda: client.call("GET", f"{side}:0") is None)
+            wait_until("eu has the extension", lambda: clients[0].call("GET", "session") == b"user=7")
+            cluster.atoll("digest", "--wait", "60")
+            wait_until("no disk is full", lambda: all(cluster.status(node)["has_room"] for node in cluster.names()))
+            for client in clients:
+                wait_until("writes resume", lambda: not isinstance(client.call("SET", "after", "value"), Error))
+            print(f"writes resumed {time.time() - expiry:.0f} s after the expiry", flush=True)
+
+    def test_two_full_regions_recover_and_keep_an_extension(self) -> None:
+        self.check_full_regions(nodes=1, seconds=15)
+
+    @long_only
+    def test_six_full_nodes_recover(self) -> None:
+        self.check_full_regions(nodes=3, seconds=40)
+
+
+if __name__ == "__main__":
+    main()
