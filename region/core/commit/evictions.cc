@@ -122,20 +122,24 @@ bool Evictions::step(size_t& unearned) {
 
 void Evictions::shrink(uint8_t database, Cache& cache, size_t& unearned) {
   constexpr size_t kWorkOfVainSample = 64;
+  constexpr uint64_t kForgivenBytesMin = 64;
   const uint64_t share = term_.node.topology.cache_share(database);
   const StoreRows& rows = term_.partition.rows();
   for (size_t work = 0;
        work < kEvictionsOfCall && (cache.owed_bytes > 0 || unearned > 0) && may_evict(cache);) {
     const uint64_t before = bytes_of(database), erased = rows.rows_erased();
     if (before <= share && !cache.unfinished) break;
+    const Dot unused = term_.next_dot();
     evict_next(database, cache);
     const uint64_t freed = before - std::min(before, bytes_of(database));
+    const bool is_vain = freed == 0 && term_.next_dot() == unused;
     const size_t cost =
-        (freed > 0 ? 1 : kWorkOfVainSample) + (rows.rows_erased() - erased) / StoreRows::kRowsOfRemoval;
+        (is_vain ? kWorkOfVainSample : 1) + (rows.rows_erased() - erased) / StoreRows::kRowsOfRemoval;
     work += cost;
     if (cache.owed_bytes == 0) unearned -= std::min(unearned, cost);
-    // A vain search halves the debt, so that it does not slow down all later writes.
-    cache.owed_bytes -= std::min(cache.owed_bytes, freed > 0 ? freed : cache.owed_bytes / 2 + share / 100);
+    // A vain search lowers the debt too, so that it does not slow down all later writes.
+    cache.owed_bytes -=
+        std::min(cache.owed_bytes, is_vain ? std::max(cache.owed_bytes / 8, kForgivenBytesMin) : freed);
   }
   cache.seen_bytes = bytes_of(database);
 }
