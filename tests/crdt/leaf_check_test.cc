@@ -77,7 +77,31 @@ bool scan_beside_writes(Site& site, Prng& dice) {
   return same;
 }
 
+uint64_t digested_bytes(const Site& site) {
+  uint64_t sum = 0;
+  for (const auto& [key, row] : site.rows.rows)
+    if (const auto parts = parse_row_key(key))
+      sum += digest_of_row(key, parts->name.tag, row).value_or(RowDigest()).bytes;
+  return sum;
+}
+
 }  // namespace
+
+TEST_CASE("database sizes: unknown or wrong, a scrub beside writes makes them exact (rule 106)", "[crdt]") {
+  for (uint64_t seed = 0; seed < 40; ++seed) {
+    Prng dice(seed);
+    Site site(1, 3);
+    for (int i = 0; i < 100; ++i) write(site, dice);
+    REQUIRE(site.replica.database_bytes(0) == digested_bytes(site));
+    site.replica.digests().restore_sizes(std::vector<uint64_t>(seed % 2, 7));
+    REQUIRE(site.replica.database_bytes(0).has_value() == (seed % 2 == 1));
+    while (!site.replica.check(3, 300).all) {
+      write(site, dice);
+      site.replica.sweep(2);
+    }
+    REQUIRE(site.replica.database_bytes(0) == digested_bytes(site));
+  }
+}
 
 TEST_CASE("rows and digests: compared in steps while anything changes, are the same", "[crdt]") {
   for (uint64_t seed = 0; seed < 200; ++seed) {
