@@ -208,6 +208,12 @@ size_t drop_surplus_records(Delta& delta) {
   return dropped;
 }
 
+void drop_new_records(Delta& delta) {
+  const auto is_new = [](const Part& part) { return part.name.tag == RowTag::journal && !part.live.empty(); };
+  std::erase_if(delta.parts, is_new);
+  for (Section& section : delta.more) std::erase_if(section.parts, is_new);
+}
+
 size_t bound_journal(const Replica& replica, Delta& delta) {
   size_t gone = bound_journal_of(replica, delta, delta.key, delta.parts);
   for (Section& section : delta.more) gone += bound_journal_of(replica, delta, section.key, section.parts);

@@ -42,5 +42,7 @@ size_t bound_journal(const Replica& replica, Delta& delta);
 // Shrinks an update that is too large to be committed, because it journals a large losing collection. Each
 // key keeps its latest records, and far more than bound_journal() leaves. Returns the number of the others.
 size_t drop_surplus_records(Delta& delta);
+// Takes the records that an update would write out of that update, because a cache keeps no lost values.
+void drop_new_records(Delta& delta);
 
 }  // namespace atolldb::crdt

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "crdt/replica/journal.h"
 #include "crdt/types/maps/maps.h"
 #include "tests/crdt/site.h"
 
@@ -73,6 +74,58 @@ TEST_CASE("conflicts: two values were set at once, the one that is not shown is 
   CHECK(lost[0].lost);
   CHECK(lost[0].value == "ours");
   CHECK(lost[0].by == std::vector<Dot>{{at.a.actor, 201}});
+}
+
+TEST_CASE("conflicts: equal strings were set at once, nothing is open or lost", "[crdt]") {
+  Apart at;
+  const Bytes value = GENERATE("", "7", "page");
+  at.a.set("k", value);
+  if (GENERATE(false, true)) at.a.expire("k", 5'000);
+  at.meet(at.b.set("k", value));
+  if (value == "7") CHECK(at.a.add("k", 1).value == "8");
+  CHECK(at.open("k").empty());
+  CHECK(places(at.a.replica, 1000).empty());
+  CHECK(strings::read(at.a.replica, "k")->hidden == 0);
+  CHECK(at.a.siblings("k").size() == 2);
+  GENERATE(false, true) ? at.a.del("k") : at.a.set("k", "next");
+  CHECK(at.lost("k").empty());
+}
+
+TEST_CASE("conflicts: a write has seen only one of two equal strings, the other is open", "[crdt]") {
+  Apart at;
+  at.a.set("k", "same");
+  at.meet(at.b.set("k", "same"));
+  at.meet(GENERATE(false, true) ? at.b.set("k", "next")
+                                : at.b.set_with_context("k", "next", at.b.named("k")));
+  REQUIRE(at.open("k").size() == 1);
+  at.a.del("k");
+  CHECK(at.a.journal("k") == std::vector<Bytes>{"same"});
+}
+
+TEST_CASE("conflicts: a restore replaces two equal strings unseen, one record keeps them", "[crdt]") {
+  Apart at;
+  Site c(3);
+  at.a.set("k", "other");
+  at.meet(at.b.set("k", "same"));
+  at.meet(c.set("k", "same"));
+  const auto open = at.open("k");
+  REQUIRE(open.size() == 1);
+  const Dot dot = at.a.dot();
+  at.a.run(write_back(at.a.replica, "k", open[0], open[0].dot, dot, at.a.hlc()));
+  CHECK(at.a.get("k") == "other");
+  CHECK(at.a.journal("k") == std::vector<Bytes>{"same"});
+}
+
+TEST_CASE("conflicts: a delete drops its records, and leaves no rows", "[crdt]") {
+  Apart at;
+  at.a.set("k", "ours");
+  at.meet(at.b.set("k", "theirs"));
+  const Dot dot = at.a.dot();
+  Result<Mutation> deletion = at.a.replica.del("k", dot, at.a.hlc());
+  REQUIRE(journals(deletion->update()));
+  drop_new_records(deletion->update());
+  at.a.run(std::move(deletion));
+  CHECK(at.a.rows.rows.empty());
 }
 
 TEST_CASE("conflicts: an increment met a text, its sum is open", "[crdt]") {

@@ -150,6 +150,10 @@ OracleRead Oracle::read(const Facts& facts, const std::string& key) const {
   if (const OracleString all = string(facts, key); !all.empty()) {
     out.type = OracleRead::string;
     std::tie(out.shown, out.value) = shown(all);
+    // The reader of the winning value has also seen each sibling with the same bytes.
+    for (const Dot& winner : shown({.bases = all.bases}).first)
+      for (const Dot& d : all.bases)
+        if (ops.at(d).value == ops.at(winner).value) out.shown.insert(d);
     return out;
   }
   for (const auto& [element, dots] : elements(facts, key)) {

@@ -221,6 +221,35 @@ TEST_CASE("races: regions fill a cache with SET NX, and a later lock is still na
   CHECK(status["recent_races"].back()["key"] == "invoice:7");
 }
 
+TEST_CASE("races: noisy keys have all records, and other families and databases are still named") {
+  const bool is_one_family = GENERATE(false, true);
+  node::RaceRecords records;
+  const auto make_noise = [&] {
+    for (char letter = 'g'; letter < 'q'; ++letter)
+      records.add({}, {.key = Key(Bytes(is_one_family ? "page:" : "page") + letter)}, "us");
+  };
+  make_noise();
+  records.add({}, {.key = Key(KeyView("mail", is_one_family ? 0 : 1))}, "us");
+  make_noise();
+  nlohmann::json status;
+  records.add_to_status({}, status);
+  CHECK(status["recent_races"].size() == node::RaceRecords::kKeysOfKindMax + 1);
+  CHECK(status["recent_races"].back()["key"] == "mail");
+  int sum = 0;
+  for (const nlohmann::json& race : status["recent_races"]) sum += race["count"].get<int>();
+  CHECK(sum == 21);
+}
+
+TEST_CASE("races: keys differ in numbers or in their last part, and take turns as one family") {
+  std::vector<KeyFamily> keys;
+  for (const char* key : {":1:page.9f3a", ":1:page.c01d", "views/home", "views/cart", ":1:import"})
+    keys.push_back(KeyFamily::of(0, key));
+  keys.push_back(KeyFamily::of(1, "views/home"));
+  CHECK(choose_in_turns(keys, 2) == std::vector<size_t>{0, 5});
+  CHECK(choose_in_turns(keys, 4) == std::vector<size_t>{0, 2, 4, 5});
+  CHECK(choose_in_turns(keys, 9).size() == keys.size());
+}
+
 TEST_CASE("races: many keys race, few are named, and their records end") {
   using node::RaceRecords;
   RaceRecords records;

@@ -168,6 +168,8 @@ class StringType final : public ValueType {
         (shown.winner == nullptr || shown.winner->form == ValueForm::whole))
       return out;
     for_each_live(key, [&](const Live& l) {
+      // The winner's record also stands for an equal value, unless that value would outlast the record.
+      if (repeats_winner(shown, l) && l.until_ms <= shown.winner->until_ms) return;
       if (is_shown(shown, l)) out.push_back(journal_part(request.dot, record_of(l, key)));
     });
     return out;

@@ -67,9 +67,15 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name, Bytes* mem
 
 }  // namespace
 
+bool repeats_winner(const Register& shown, const Live& l) {
+  return !l.is_total() && &l != shown.winner && l.form == ValueForm::whole &&
+         shown.winner->form == ValueForm::whole && l.value == shown.winner->value &&
+         !canary("equal_value_is_conflict");
+}
+
 bool is_shown(const Register& shown, const Live& l) {
   return shown.shows(l) || (l.is_head() && are_of_one_family(l, *shown.winner)) ||
-         (is_sketch(l.value) && is_sketch(shown.winner->value));
+         (is_sketch(l.value) && is_sketch(shown.winner->value)) || repeats_winner(shown, l);
 }
 
 void unite_sketches(Row& row) {
@@ -130,8 +136,9 @@ Result<Shown> read(Replica& replica, KeyView name, Bytes* memory) {
   const Register shown = register_of(key);
   if (replica.dated()) out.until_ms = key.deadline();
   out.hidden += shown.hidden();
+  const auto is_head_or_repeat = [&shown](const Live& l) { return l.is_head() || repeats_winner(shown, l); };
   if (out.hidden > 0)
-    out.hidden -= static_cast<uint32_t>(std::ranges::count_if(key.string().live, &Live::is_head) -
+    out.hidden -= static_cast<uint32_t>(std::ranges::count_if(key.string().live, is_head_or_repeat) -
                                         std::ssize(leading_heads(key.string())));
   Result<Bytes> value = take_value(key);
   if (!value) return value.error();

@@ -31,9 +31,12 @@ Status open_in_extents(const KeyState& key, ExtentWriter& writer);
 // Returns the value as read() does, or an empty string for an absent key. Errc::wrong_type.
 Result<Bytes> take_value(KeyState& key);
 
+// Whether `l` is another sibling with the winner's bytes. Their TTLs may differ. Strings in extents are not
+// compared, because that would read all their rows.
+bool repeats_winner(const Register& shown, const Live& l);
 // If the winning sibling is a HyperLogLog, the key's value is the union of all siblings that are HyperLogLogs
 // (docs/internals/replication.md, rule 53). These siblings are no conflict, and neither are the heads of the
-// winner's family.
+// winner's family, or the siblings that repeat the winner.
 bool is_shown(const Register& shown, const Live& l);
 // Replaces those siblings by the winner, which gets their union as its value.
 void unite_sketches(Row& row);

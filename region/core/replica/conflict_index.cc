@@ -21,7 +21,9 @@ constexpr size_t kBeforeHash = 3, kBeforeKey = kBeforeHash + 8 + 1 + sizeof(crdt
 constexpr size_t kCountOfReadsBytes = 2 * sizeof(uint64_t);
 constexpr size_t kNamesMax = 100;  // A conflict with more values is treated as never read by a client.
 
-constexpr char kVersion = 2;  // Version 1 had no version byte, and kept the entries of deleted hashes.
+// Version 1 has no version byte, and keeps the entries of deleted hashes. Version 2 has no mask of caches,
+// and has entries for equal strings.
+constexpr char kVersion = 3, kVersionWithEqualStrings = 2;
 
 // Returns whether the update may remove items that it does not name.
 bool clears_items(const crdt::SectionView& section) {
@@ -90,9 +92,10 @@ Bytes ConflictIndex::name_of(const KeyPlace& at, KeyView key, const crdt::RowNam
 }
 
 // Encodes the value of the entry that describes the whole index.
-Bytes ConflictIndex::kept_since(uint32_t start) {
+Bytes ConflictIndex::kept_since(uint32_t start) const {
   Bytes out;
   append_big_endian(out, uint64_t{start});
+  append_big_endian(out, caches_, sizeof caches_);
   out.push_back(kVersion);
   return out;
 }
@@ -156,6 +159,7 @@ bool ConflictIndex::note(const KeyPlace& at, KeyView key, const crdt::RowName& p
 
 std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& section, bool fresh,
                                                       storage::Batch& batch, bool goes_on) {
+  if (is_of_cache(section.key)) return {};
   // A look at the whole key passes its removed items, so it is left to the last step if that step looks.
   const bool looks_later = goes_on && !fresh;
   if (may_leave_values(section)) fresh = false;
@@ -233,9 +237,15 @@ void ConflictIndex::begin_again(const crdt::Leaves& leaves, storage::Batch& batc
 
 void ConflictIndex::restore(uint32_t start) {
   Bytes value;
-  if (store_.get_meta(begin(), value) == storage::Found::yes && value.size() == sizeof(uint64_t) + 1 &&
-      value.back() == kVersion)
-    noted_ = static_cast<uint32_t>(read_big_endian(BytesView(value).substr(0, sizeof(uint64_t))));
+  if (store_.get_meta(begin(), value) != storage::Found::yes) value.clear();
+  constexpr size_t kMaskAt = sizeof(uint64_t);
+  const bool has_surplus = value.size() == kMaskAt + 1 && value.back() == kVersionWithEqualStrings;
+  if (has_surplus || (value.size() == kMaskAt + sizeof caches_ + 1 && value.back() == kVersion)) {
+    noted_ = static_cast<uint32_t>(read_big_endian(BytesView(value).substr(0, kMaskAt)));
+    caches_ = static_cast<uint16_t>(
+        has_surplus ? 0 : read_big_endian(BytesView(value).substr(kMaskAt, sizeof caches_)));
+  }
+  if (has_surplus && step_ == Step::none) step_ = Step::entries;
   if (noted_ != start) read_again(~crdt::Leaves());
   store_.walk_meta(begin() + '\0', begin() + Bytes(kBeforeKey, '\xff'), [this](BytesView name, BytesView) {
     listed_.add(hash_in_entry(name));
@@ -246,6 +256,11 @@ void ConflictIndex::restore(uint32_t start) {
 
 size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found) {
   if (is_built(start)) return 0;
+  if (caches_ != topology_.cache_databases()) {
+    caches_ = topology_.cache_databases();
+    begin_again(~crdt::Leaves(), batch);
+    return 1;
+  }
   size_t looked_at = 1;
   while (step_ == Step::rows && looked_at < rows_max)
     looked_at += 1 + build_from_rows(rows_max - looked_at, batch, found);
@@ -268,6 +283,7 @@ size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, co
   if (cursor_.empty()) cursor_ = begin_of(first);
   crdt::ConflictPlaces found = crdt::find_conflicts(data_, cursor_, begin_of(end), rows_max);
   for (const auto& [key, place] : found.places) {
+    if (is_of_cache(key)) continue;
     const KeyPlace at = placement_.place(key);
     listed_.add(at.hash);
     if (set(at, key, place, true, batch) && on_found) on_found(key, place);
@@ -282,7 +298,7 @@ size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, co
 size_t ConflictIndex::drop_outdated(size_t entries_max, storage::Batch& batch) {
   Page some = page(cursor_, entries_max);
   for (const Entry& entry : some.entries)
-    if (!crdt::in_conflict(data_, entry.key, entry.place))
+    if (is_of_cache(entry.key) || !crdt::in_conflict(data_, entry.key, entry.place))
       set(placement_.place(entry.key), entry.key, entry.place, false, batch);
   for (Bytes& name : some.orphans) {
     if (!lists_lost_values(tag_of(name))) --open_;

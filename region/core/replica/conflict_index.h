@@ -5,7 +5,8 @@
 // had seen all that this replica has. Only an update of an indexed key can end a conflict.
 //
 // An entry may be outdated, so callers check the key's rows. No entry is missing, except while the index is
-// being built: after an anti-entropy sync, and when a version with the index first runs.
+// being built: after an anti-entropy sync, and when a version with the index first runs. The keys of caches
+// have no entries, so the index is also built again when a database becomes or ceases to be a cache.
 //
 // The entry of a key or field with siblings also names the values that it had when a client may first have
 // read them. A resolution without a context saves all other values that it replaces in the conflict journal.
@@ -14,7 +15,8 @@
 // An entry's meta key is 'c' partition | hash 8 | database and tag 1 | id 16 | key, with sizes in bytes. The
 // database has the upper 4 bits. Tag and id name the *place*: the key's value, an item or the journal. The
 // value is empty, or the count of reads (16 bytes) and an encoded context. The key 'c' partition holds the
-// incarnation number of the process that last kept the index complete, and a version.
+// incarnation number of the process that last kept the index complete, the mask of the caches (2 bytes), and
+// a version.
 //
 // A long key is stored as its fingerprint, padded to a size that no short key has. Cursors have the whole
 // key, so that Access::hide() can judge them.
@@ -28,13 +30,18 @@
 #include "crdt/deltas/difference.h"
 #include "crdt/replica/replica.h"
 #include "storage/interface/store.h"
+#include "topology/topology.h"
 
 namespace atolldb::region {
 
 class ConflictIndex {
  public:
-  ConflictIndex(storage::Store& store, const Placement& placement, crdt::Replica& data)
-      : store_(store), placement_(placement), data_(data) {}
+  ConflictIndex(storage::Store& store, const topology::Topology& topology, crdt::Replica& data)
+      : store_(store),
+        topology_(topology),
+        placement_(topology.placement),
+        data_(data),
+        caches_(topology.cache_databases()) {}
 
   // Updates the index after `section` was merged. Returns the key's rows ("places") that are newly in
   // conflict. `goes_on` says that a later step merges more of the key.
@@ -62,7 +69,7 @@ class ConflictIndex {
   // the index is complete. `found` is called for each newly indexed conflict, such as one from a sync.
   using Found = std::function<void(KeyView key, const crdt::RowName& place)>;
   size_t build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found = {});
-  bool whole() const { return step_ == Step::none; }
+  bool whole() const { return step_ == Step::none && caches_ == topology_.cache_databases(); }
   // Returns whether build() has nothing to do.
   bool is_built(uint32_t start) const { return whole() && noted_ == start; }
 
@@ -95,7 +102,8 @@ class ConflictIndex {
 
   Bytes name_of(const KeyPlace& at, KeyView key, const crdt::RowName& place) const;
   Bytes begin() const;
-  static Bytes kept_since(uint32_t start);
+  Bytes kept_since(uint32_t start) const;
+  bool is_of_cache(KeyView key) const { return (caches_ >> key.database() & 1) != 0; }
   bool note(const KeyPlace& at, KeyView key, const crdt::RowName& place, bool in_conflict,
             storage::Batch& batch);
   void look_at_extents(const KeyPlace& at, const crdt::SectionView& section, storage::Batch& batch,
@@ -113,8 +121,10 @@ class ConflictIndex {
   size_t drop_outdated(size_t entries_max, storage::Batch& batch);
 
   storage::Store& store_;
+  const topology::Topology& topology_;
   const Placement& placement_;
   crdt::Replica& data_;
+  uint16_t caches_;   // The index leaves out these databases. build() takes the mask from the topology.
   KeyFilter listed_;  // the keys that have or had an entry
   KeyFilter expected_;
   size_t open_ = 0;         // the number of entries, without those of journals

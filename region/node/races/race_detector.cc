@@ -23,6 +23,11 @@ struct GrantsMessage {
 void RaceDetector::after_grants(const region::Partition& partition, const Epoch& epoch, const Dot& dot,
                                 std::vector<region::Grant>&& grants) {
   const region::NodeState& state = node_.state();
+  std::erase_if(grants, [&state](const region::Grant& grant) {  // Applications fill a cache with SET NX.
+    return grant.kind == region::Grant::Kind::lock &&
+           state.topology.cache_bytes_max(grant.key.database()) > 0;
+  });
+  if (grants.empty()) return;
   const auto is_remote = [&](const Actor& actor) { return state.region_of(actor.node) != state.region; };
   OfPartition& own = partitions_[partition.id];
   own.busy_at = state.now.monotonic;

@@ -3,7 +3,8 @@
 // (docs/internals/formats/reports.md).
 //
 // A key keeps its record until it has had no race for kShownFor. Further keys share one record without a
-// name, so that short-lived keys cannot flood a monitoring system with series.
+// name, so that short-lived keys cannot flood a monitoring system with series. A key gives up its record
+// early only if that spreads the records more evenly over families and databases.
 
 #include <array>
 #include <nlohmann/json.hpp>
@@ -12,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "crdt/base/key_family.h"
 #include "crdt/base/time.h"
 #include "region/core/state/grant.h"
 
@@ -29,7 +31,7 @@ class RaceRecords {
  private:
   struct Record {
     std::optional<Key> key;
-    Bytes family = {};
+    KeyFamily family = {};
     uint64_t count = 0;
     Instant last = {};
     std::set<std::string> other_regions = {};
@@ -39,6 +41,9 @@ class RaceRecords {
     const char* name;
     uint64_t total = 0;
     std::vector<Record> recent = {};
+    Record& unnamed();
+    // Returns whether a further key of the family gets a record, which another key may have to give up.
+    bool make_room_for(const KeyFamily& family);
   };
 
   std::array<OfKind, 3> kinds_{{{"pop"}, {"lock"}, {"delivery"}}};  // The index is a Grant::Kind.

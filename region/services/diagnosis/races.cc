@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/key_family.h"
 #include "topology/wording.h"
 
 namespace atolldb::diagnosis {
@@ -24,7 +25,7 @@ constexpr RaceWording kRaceWordings[] = {
     {"pop", "several regions have popped the same items, so jobs may have run twice", "pop"},
     {"lock",
      "several regions have each created the same keys with SET NX or a similar command, which is harmless "
-     "for a cache, but gives a lock two holders",
+     "for a cache (see `atoll topology database --cache`), but gives a lock two holders",
      "creation"},
     {"delivery", "several regions have delivered the same stream entries to a consumer group", "read"}};
 
@@ -81,15 +82,19 @@ Lines find_races(const Reports& nodes) {
   const Json races = recent_races(nodes);
   Lines lines;
   for (const RaceWording& wording : kRaceWordings) {
-    size_t found = 0, shown = 0;
+    size_t found = 0;
+    std::vector<const Json*> named;
+    std::vector<KeyFamily> families;
     for (const Json& race : races) {
       if (race.value("kind", "") != wording.kind) continue;
       if (found++ == 0) lines.push_back(std::string(wording.finding) + "; " + kRemedyForRaces);
-      if (!race.contains("key") || shown == kRacedKeysShownMax) continue;
-      lines.push_back("  " + describe_race(race, wording.noun));
-      ++shown;
+      if (!race.contains("key")) continue;
+      named.push_back(&race);
+      families.push_back(KeyFamily::of(race.value("database", 0), race.value("key", "")));
     }
-    if (found > shown)
+    const std::vector<size_t> shown = choose_in_turns(families, kRacedKeysShownMax);
+    for (const size_t i : shown) lines.push_back("  " + describe_race(*named[i], wording.noun));
+    if (found > shown.size())
       lines.emplace_back("  some keys are not named, because there are too many or you may not read them");
   }
   return lines;

@@ -16,6 +16,7 @@
 #include <thread>
 #include <vector>
 
+#include "crdt/base/key_family.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
@@ -71,28 +72,51 @@ bool is_before(const ConflictEntry& a, const ConflictEntry& b) {
   return std::tie(a.key, a.field, a.dot) < std::tie(b.key, b.field, b.dot);
 }
 
-// Keeps the newest `limit` conflicts among all that are added.
+// Keeps the newest `limit` conflicts among all that are added. With `takes_turns`, the newest conflict of
+// each family of keys is preferred to further conflicts of other families.
 class Newest {
  public:
-  explicit Newest(size_t limit) : limit_(limit) {}
+  Newest(size_t limit, bool takes_turns) : limit_(limit), takes_turns_(takes_turns) {}
   void add(ConflictEntry&& entry) {
     ++all_;
     heap_.push_back(std::move(entry));
     std::push_heap(heap_.begin(), heap_.end(), is_before);
     if (heap_.size() <= limit_) return;
     std::pop_heap(heap_.begin(), heap_.end(), is_before);
+    if (takes_turns_) set_aside(std::move(heap_.back()));
     heap_.pop_back();
   }
   size_t all() const { return all_; }
   std::vector<ConflictEntry> take() {
     std::sort_heap(heap_.begin(), heap_.end(), is_before);
-    return std::move(heap_);
+    if (older_.empty()) return std::move(heap_);
+    for (auto& [database, by_family] : older_)
+      for (auto& [family, entry] : by_family) heap_.push_back(std::move(entry));
+    std::ranges::sort(heap_, is_before);
+    std::vector<KeyFamily> families(heap_.size());
+    std::ranges::transform(heap_, families.begin(), family_of);
+    std::vector<ConflictEntry> chosen;
+    for (const size_t i : choose_in_turns(families, limit_)) chosen.push_back(std::move(heap_[i]));
+    return chosen;
   }
 
  private:
+  static KeyFamily family_of(const ConflictEntry& entry) {
+    return KeyFamily::of(entry.key.database(), entry.key.bytes());
+  }
+  void set_aside(ConflictEntry&& entry) {
+    auto& by_family = older_[entry.key.database()];
+    const KeyFamily family = family_of(entry);
+    const auto held = by_family.find(family);
+    if (held == by_family.end() ? by_family.size() < limit_ : is_before(entry, held->second))
+      by_family[family] = std::move(entry);
+  }
+
   const size_t limit_;
+  const bool takes_turns_;
   size_t all_ = 0;
   std::vector<ConflictEntry> heap_;
+  std::map<uint8_t, std::map<KeyFamily, ConflictEntry>> older_;  // by database
 };
 
 size_t width() {
@@ -198,7 +222,7 @@ int list(const Globals& globals, const Filter& args, const Cluster& cluster, con
   client::Client& client = cluster.client();
   const bool streams = globals.json && !args.count && args.limit == 0;
   const size_t limit = args.limit > 0 ? args.limit : kListedMax;
-  Newest newest(limit);
+  Newest newest(limit, args.limit == 0);
   Totals totals;
   const auto whole = ConflictWalk::run(client, names.file, client.region(), [&](ConflictEntry&& entry) {
     if (!is_wanted(names, args, entry)) return;
@@ -223,7 +247,7 @@ int list(const Globals& globals, const Filter& args, const Cluster& cluster, con
     else
       print_table(names, entries);
     if (!globals.json && all > entries.size())
-      std::cout << "... and " << all - entries.size() << " older ones; --limit shows more\n";
+      std::cout << "... and " << all - entries.size() << " others; --limit shows more\n";
   }
   if (!*whole)
     std::cerr
