@@ -173,8 +173,12 @@ class Replica:
         return self._plain(dot, k, {})
     def _plain(self, dot, k, new):
         """SET and DEL supersede all that they hold and have been shown the visible value only: what was hidden is
-        carried whole, as journal rows.  They record totals as baselines and pass on the baselines they hold."""
+        carried whole, as journal rows, unless it equals the winning string.
+        They record totals as baselines and pass on the baselines they hold."""
         kind, shown, _ = self.read(k)
+        siblings = self.row(('s', k)).live
+        if not bug('an equal string is journalled'):
+            shown = shown | {d for d, v in siblings.items() for win in shown & siblings.keys() if v[2] == siblings[win][2]}
         parts = {('s', k): Part(new, self.seen(('s', k)), None)}
         for rid, r in self.rows.items():
             if rid[:2] == ('t', k):
@@ -439,6 +443,7 @@ class Oracle:
         fields = self.fields(facts, k)
         if kind in ('set', 'delete'):
             kills[s] = self.past(facts, s) | adds
+            shown = shown | {d for d in bases for win in shown & bases if self.ops[d].arg == self.ops[win].arg}
             losers = (bases | last(adds)) - shown
         elif kind == 'set_ctx':            # an actor's adds are shown as one total, up to the last
             ctx_shown = ctx_shown | {d for d in adds if any(e in self.ops and e[0] == d[0] and d[1] < e[1] and self.ops[e].kind == 'add' for e in ctx_shown)}
@@ -768,6 +773,7 @@ MUTATIONS = [
     'collected before what was issued is here', 'context without sums', 'repair joins the clock',
     'clock joined before the rows', 'clock from after the scan', 'context-only rows not sent', 'strip during a scan',
     'received ranges not covered', 'actor survives a rollback', 'a clear overtakes the one before',
+    'an equal string is journalled',
 ]
 
 W = lambda i, op, arg=None, k='k': ('write', i, op, k, arg)

@@ -297,7 +297,8 @@ class Oracle:
         if op.kind == "set" and self.spares(op, s):
             kills = self.all_but_pending(s, self.of(s.past, "expire", *SETS) - self.left(s, kept), ends=True)
         elif op.kind in ("set", "delete"):
-            hidden, kills = self.last_adds(s.fresh) - s.shown, self.all_but_pending(s, s.past, ends=True)
+            hidden = self.last_adds(s.fresh) - s.shown - self.like_winner(s)
+            kills = self.all_but_pending(s, s.past, ends=True)
         elif op.kind == "set_ctx":
             kills = self.superseded(s, named, op.time)
         elif op.kind in ADDS:
@@ -314,6 +315,11 @@ class Oracle:
             kills |= self.all_but_pending(s, self.of(s.past, "expire", *SETS) - self.left(s, kept))
             kills |= {d for d in self.in_force(s, op.time) if self.ops[d].names and op.kind == "add"}
         return replace(op, kills=kills, hidden={**op.hidden, **{d: s.deadlines[d] for d in hidden}})
+
+    def like_winner(self, s: State) -> Dots:
+        """The siblings that have the value of the winning string need no journal record, whatever their TTLs are."""
+        values = {self.ops[d].arg for d in self.of(s.shown, *SETS)}
+        return frozenset(d for d in self.of(s.fresh, *SETS) if self.ops[d].arg in values)
 
     def less_expired(self, values: Dots, s: State) -> Dots:
         """A total that has not expired goes with its earlier lives."""
@@ -510,7 +516,7 @@ class Oracle:
             return True
         s = self.state(ender.known, ender.key, ender.time)
         running = self.ops[d].kind in ADDS and any(e[0] == d[0] and d < e for e in [*ender.hidden, *ender.shown])
-        return running or d not in s.live or s.deadlines[d] <= ender.time
+        return running or d in self.like_winner(s) or d not in s.live or s.deadlines[d] <= ender.time
 
     def audit_deadlines(self, known: Dots, k: str) -> None:
         s = self.state(known, k, 0)

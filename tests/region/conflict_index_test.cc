@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/encoding/codec.h"
 #include "region/core/formats/message.h"
 #include "region/request/request_conflict.h"
@@ -235,6 +236,39 @@ TEST_CASE("conflict index: a key whose update has been committed is no longer wa
   write_under(3, "other");
   CHECK_FALSE(at.partition.conflicts.is_watched("committed"));
   CHECK(at.partition.conflicts.is_watched("in flight"));
+}
+
+TEST_CASE("conflict index: an older program has listed equal strings, the upgrade drops that entry",
+          "[region]") {
+  atolldb::testing::CoordinatorRig at;
+  at.enter(at.dot, "k");
+  const crdt::RowName place = crdt::string_row();
+  const Bytes of_index("c\0\0", 3);
+  Bytes entry = of_index, start;
+  append_big_endian(entry, at.topology.placement.place("k").hash);
+  entry += static_cast<char>(place.tag) + Bytes(place.id.size(), '\0') + "k";
+  append_big_endian(start, 1);
+  storage::Batch batch;
+  batch.meta.push_back({of_index, start + '\2'});
+  batch.meta.push_back({entry, Bytes()});
+  at.node.journal.commit(std::move(batch));
+  at.partition.conflicts.restore(1);
+  REQUIRE(at.partition.conflicts.open() == 1);
+  at.partition.index_conflicts(1'000);
+  CHECK(at.partition.conflicts.is_built(1));
+  CHECK(at.partition.conflicts.open() == 0);
+}
+
+TEST_CASE("conflict index: a node restarts, only another set of caches has the index built again",
+          "[region]") {
+  atolldb::testing::CoordinatorRig at;
+  at.node.topology.databases = {{.number = 9, .cache_bytes_max = 1U << 20}};
+  while (!at.partition.conflicts.is_built(1)) at.partition.index_conflicts(1'000);
+  const bool stays_cache = GENERATE(false, true);
+  region::ConflictIndex restarted(at.store, stays_cache ? at.node.topology : at.topology,
+                                  at.partition.data());
+  restarted.restore(1);
+  CHECK(restarted.whole() == stays_cache);
 }
 
 // Only a total's first increment takes the long path in the other region.
