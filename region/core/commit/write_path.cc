@@ -406,6 +406,7 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta, const crdt::DotSet& passed_f
   for (const auto& [key, parts] : delta.sections())
     if (const auto* before = partition.backlog.prune_journalled(key); before != nullptr && !parts.empty())
       delta.after.join(*before);
+  if (node.topology.cache_bytes_max(delta.key.database()) > 0) crdt::drop_new_records(delta);
   term_.work.counted.conflicts_dropped += crdt::bound_journal(partition.data(), delta);
   if (node.topology.placement.by_slots) add_clock(delta, partition.data().clock());
   size_t packed_bytes = 0;

@@ -66,7 +66,7 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       conditional(buffered_, node.topology.placement),
       backlog(node, work, journal.store, data_, conditional),
       request_ids(journal.store, id_in, work.load.ids),
-      conflicts(journal.store, node.topology.placement, data_),
+      conflicts(journal.store, node.topology, data_),
       changes(journal.store, data_),
       staging(journal.store, id_in) {
   data_.read_time().keep_expired_if([&node] { return node.compatibility.allows(Feature::safe_expiry); });
