@@ -19,6 +19,7 @@
 #include "tests/sim/expiry_runs.h"
 #include "tests/sim/extent_history.h"
 #include "tests/sim/failover_runs.h"
+#include "tests/sim/fence_runs.h"
 #include "tests/sim/fold_runs.h"
 #include "tests/sim/group_runs.h"
 #include "tests/sim/healing_runs.h"
@@ -204,6 +205,7 @@ const std::map<std::string, Faults>& scripts() {
 
 sim::Plan plan_of(const std::string& where, uint64_t seed) {
   if (where == "everything" || where == "twice") return sim::draw_recorded_swarm(seed);
+  if (where == "swarm") return sim::draw_swarm(seed);
   if (where == "caches") return sim::draw_cache_swarm(seed);
   sim::Plan plan = sim::make_plan(scenario(where), seed);
   const auto scripted = scripts().find(where);
@@ -280,6 +282,10 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("cleanup: ")) {
     const auto wrong = sim::run_cleanup(where, seed);
     return wrong ? Catch{"cleanup", *wrong} : Catch{};
+  }
+  if (where.starts_with("fences: ")) {
+    const auto wrong = sim::run_fences(where, seed);
+    return wrong ? Catch{"fences", *wrong} : Catch{};
   }
   if (where.starts_with("clocks: ")) {
     const auto wrong = sim::run_clocks(where, seed);

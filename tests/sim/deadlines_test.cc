@@ -3,6 +3,7 @@
 #include "tests/sim/cleanup_runs.h"
 #include "tests/sim/clock_runs.h"
 #include "tests/sim/expiry_runs.h"
+#include "tests/sim/fence_runs.h"
 #include "tests/sim/notification_runs.h"
 #include "tests/sim/story.h"
 
@@ -195,6 +196,12 @@ TEST_CASE("cleanup: heavy loads and full disks, stored data stays bounded (rules
   const std::string name = GENERATE(from_range(cleanup_runs()));
   INFO(name);
   CHECK(run_cleanup(name, 1).value_or("") == "");
+}
+
+TEST_CASE("fences: cuts, restarts and syncs, no concurrent string undoes a delete (rule 107)", "[sim]") {
+  const std::string name = GENERATE(from_range(fence_runs()));
+  INFO(name);
+  CHECK(run_fences(name, 1).value_or("") == "");
 }
 
 TEST_CASE("notifications: failovers and cuts, no event is false or repeated (rule 60)", "[sim]") {

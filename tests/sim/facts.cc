@@ -196,6 +196,7 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     updates_.push_back(std::move(write));
   }
   for (const crdt::Section& section : delta->more) by_key_[section.key.bytes()].push_back(index);
+  if (on_update) on_update(updates_[index], *delta);
   if (updates_[index].followers > 0) probes_.hit(Probe::writes_batched);
   return index;
 }

@@ -136,6 +136,9 @@ class Facts {
     deviating_.emplace(topology_.nodes[machine % topology_.nodes.size()].number, partition);
   }
 
+  // This observer sees each delta when it is first logged, with the first write of that delta.
+  std::function<void(const Update&, const crdt::Delta&)> on_update;
+
   // -- for the world and the checkers
   // Returns the last write of the key under this dot that has put something into the row, or nullptr.
   const Update* find_writer(const Bytes& key, const crdt::RowName& row, const Dot& dot) const;

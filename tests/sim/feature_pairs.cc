@@ -101,6 +101,8 @@ std::string_view name_of(Feature feature) {
                                                                   "resolved conflicts",
                                                                   "restores",
                                                                   "change feed",
+                                                                  "fences",
+                                                                  "evictions",
                                                                   "changed users",
                                                                   "folds",
                                                                   "anti-entropy syncs",
@@ -139,6 +141,8 @@ Features features_of(const RunResult& result) {
   }
   note(Feature::streams, result.probes.count(Probe::stream_delivery) > 0);
   note(Feature::feed, result.probes.count(Probe::feed_change) > 0);
+  note(Feature::fences, result.probes.count(Probe::fence_left) > 0);
+  note(Feature::evictions, result.probes.count(Probe::key_evicted) > 0);
   note(Feature::changed_users, result.probes.count(Probe::users_changed) > 0);
   note(Feature::joins, result.probes.count(Probe::machine_joined) > 0);
   note(Feature::restores, result.probes.count(Probe::put_back) > 0);

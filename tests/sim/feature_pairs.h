@@ -31,6 +31,8 @@ enum class Feature : uint8_t {
   resolved_conflicts,
   restores,
   feed,
+  fences,
+  evictions,
   changed_users,
   folds,
   syncs,

@@ -10,6 +10,7 @@
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/disaster_runs.h"
 #include "tests/sim/failover_runs.h"
+#include "tests/sim/fence_runs.h"
 #include "tests/sim/report.h"
 #include "tests/sim/shrink.h"
 #include "tests/sim/stage.h"
@@ -110,6 +111,7 @@ int repeat_failover(const Call& call, Seeds seeds) {
     std::tie(names, run_named) = std::pair(&commit_runs, &run_commit);
   if (call.failover.starts_with("cleanup: "))
     std::tie(names, run_named) = std::pair(&cleanup_runs, &run_cleanup);
+  if (call.failover.starts_with("fences: ")) std::tie(names, run_named) = std::pair(&fence_runs, &run_fences);
   if (call.failover.starts_with("clocks: ")) std::tie(names, run_named) = std::pair(&clock_runs, &run_clocks);
   if (call.failover.starts_with("disaster: "))
     std::tie(names, run_named) = std::pair(&disaster_runs, &run_disaster);

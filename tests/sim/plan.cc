@@ -583,7 +583,7 @@ std::string describe(const Plan& plan) {
          (plan.backup ? ", backup" : "") + (plan.streams ? ", streams" : "") +
          (plan.has_extents ? ", extents" : "") + (w.feed_bytes_max > 0 ? ", feed" : "") +
          (plan.has_caches ? ", caches" : "") + (plan.changes_users ? ", users" : "") +
-         (w.has_joins ? ", joins" : "") +
+         (w.databases.empty() ? "" : ", fences") + (w.has_joins ? ", joins" : "") +
          (plan.old_clients_percent > 0 ? ", " + number(plan.old_clients_percent) + " % old clients" : "") +
          (plan.clock_jumps ? ", jumping clocks" : "") + (w.spares > 0 ? ", spare nodes" : "") +
          (w.spare_regions > 0 ? ", spare regions" : "") +

@@ -80,6 +80,10 @@ std::string_view Probes::name(Probe probe) {
       return "time of a waiting node repaired";
     case Probe::put_back:
       return "piece of a backup restored";
+    case Probe::fence_left:
+      return "fence left by a delete";
+    case Probe::key_evicted:
+      return "eviction reported";
     case Probe::count_:
       break;
   }

@@ -14,6 +14,7 @@
 #include "tests/sim/driver.h"
 #include "tests/sim/extent_story.h"
 #include "tests/sim/feed_story.h"
+#include "tests/sim/fence_story.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/join_story.h"
 #include "tests/sim/stream_story.h"
@@ -73,6 +74,8 @@ class Runner {
     const auto judge_feed =
         plan_.world.feed_bytes_max > 0 ? begin_feed_story(world_, plan_, faults_) : nullptr;
     const auto judge_caches = plan_.has_caches ? begin_cache_story(world_, plan_) : nullptr;
+    const auto judge_fences =
+        plan_.world.databases.empty() ? nullptr : begin_fence_story(world_, plan_, faults_);
     world_.run_until(plan_.ends);
     faults_.heal();
     if (judge_caches) add_verdict(judge_caches());
@@ -84,6 +87,7 @@ class Runner {
     if (judge_users) add_verdict(judge_users());
     if (judge_streams) add_verdict(judge_streams());
     if (judge_extents) add_verdict(judge_extents());
+    if (judge_fences) add_verdict(judge_fences());
     if (judge_feed)
       for (Verdict& verdict : judge_feed()) add_verdict(std::move(verdict));
     const bool converged =
@@ -186,7 +190,7 @@ class Runner {
     const bool has_only_expiring =
         std::ranges::all_of(expiring_, [](const Operation& o) { return expires_soon(o.key); }) &&
         expiring_.size() == result_.history.size() && !plan_.backup && !plan_.streams && !plan_.has_extents &&
-        !plan_.has_caches && plan_.world.feed_bytes_max == 0;
+        plan_.world.databases.empty() && !plan_.has_caches && plan_.world.feed_bytes_max == 0;
     const auto look = [&] {
       left_behind_.clear();
       for (uint32_t i = 0; i < world_.machines(); ++i)
@@ -330,9 +334,14 @@ class Runner {
 
   static bool has_unlisted_conflict(const std::string& inspection) {
     const auto several = [](const json& holder) { return holder["siblings"].size() > 1; };
+    const auto differ = [](const json& a, const json& b) {
+      return a.value("value", "") != b.value("value", "");
+    };
     const auto found = json::parse(inspection);
     return found["replica"].get<bool>() && found["conflicts"] == 0 &&
-           (several(found) || !found["journal"].empty() || std::ranges::any_of(found["fields"], several));
+           (std::adjacent_find(found["siblings"].begin(), found["siblings"].end(), differ) !=
+                found["siblings"].end() ||
+            !found["journal"].empty() || std::ranges::any_of(found["fields"], several));
   }
 
   static Dot parse_dot(const std::string& text) {

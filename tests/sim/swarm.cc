@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "tests/sim/feed_story.h"
+#include "tests/sim/fence_story.h"
 
 namespace atolldb::sim {
 
@@ -164,7 +165,11 @@ class Swarm {
 
 }  // namespace
 
-Plan draw_swarm(uint64_t seed) { return Swarm(seed).draw(true); }
+Plan draw_swarm(uint64_t seed) {
+  Plan plan = Swarm(seed).draw(true);
+  if (Prng(seed ^ 0x66656e6365).chance(1, 2)) plan_fence_story(plan);
+  return plan;
+}
 
 Plan draw_cache_swarm(uint64_t seed) {
   Scenario scenario;

@@ -13,8 +13,8 @@
 namespace atolldb::sim {
 
 Plan draw_swarm(uint64_t seed);
-// Leaves out race reports and extents, whose messages would change the run of a seed that is known to reach a
-// fault.
+// Leaves out race reports, extents and fences, whose messages would change the run of a seed that is known to
+// reach a fault.
 Plan draw_recorded_swarm(uint64_t seed);
 // Draws a small cluster with a kill and a long cut, in which clients cache keys (cache_story.h).
 Plan draw_cache_swarm(uint64_t seed);

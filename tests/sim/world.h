@@ -250,6 +250,8 @@ class World {
   std::function<void(uint32_t machine)> on_woken;
   // Counts the rows of all its partitions.
   size_t rows_stored(uint32_t machine);
+  // Visits the rows of all its partitions. Returns false if one of them is damaged.
+  bool walk_rows(uint32_t machine, const std::function<void(BytesView row_key, BytesView row)>& visit);
   bool has_vote(uint32_t machine);
   bool serving();    // every running process votes, and every partition of every region has a coordinator
   bool equal();      // every running process has the same clocks and digests, and merges no exchange

@@ -50,6 +50,16 @@ size_t World::rows_stored(uint32_t i) {
   return out;
 }
 
+bool World::walk_rows(uint32_t i, const std::function<void(BytesView, BytesView)>& visit) {
+  const Bytes end = crdt::partition_end(PartitionId{static_cast<uint16_t>(options_.partitions - 1)});
+  const bool is_intact = machines_[i].process->store.walk({}, end, [&](BytesView row_key, BytesView row) {
+    visit(row_key, row);
+    return true;
+  });
+  end_turn(i, kNotCounted, 0);
+  return is_intact;
+}
+
 std::string World::ask(uint32_t i, region::Op op, const Key& key) {
   region::Request request;
   request.op = op;

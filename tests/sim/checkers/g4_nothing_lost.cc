@@ -5,6 +5,7 @@
 
 #include "crdt/types/sets/sets.h"
 #include "tests/sim/checkers/checker.h"
+#include "tests/sim/field_key.h"
 
 namespace atolldb::sim {
 
@@ -76,6 +77,15 @@ bool is_journalled(const Update& set, const HeldKey& held) {
   });
 }
 
+// A string that equals the winning value needs no record. A field of a hash still needs one.
+bool was_value_shown(const Evidence& e, const Judge& judge, const Update& set, const Update& by) {
+  if (judge.was_shown(set, by)) return true;
+  return !is_field_key(set.key) && std::ranges::any_of(e.facts.of_key(set.key), [&](uint32_t index) {
+    const Update& other = e.facts.updates()[index];
+    return other.kind == UpdateKind::set && other.value == set.value && judge.was_shown(other, by);
+  });
+}
+
 // It was overwritten by one that had been shown it, or there is a record.
 bool overwritten_seen(const Evidence& e, const Judge& judge, const Update& set, const HeldKey& held) {
   if (is_journalled(set, held)) return true;
@@ -85,7 +95,8 @@ bool overwritten_seen(const Evidence& e, const Judge& judge, const Update& set, 
     if ((by.kind != UpdateKind::set && by.kind != UpdateKind::del) || !by.saw(crdt::string_row(), set))
       continue;
     const bool restored = by.kind == UpdateKind::set && by.value == set.value;
-    if (record_burnt(e, by) || (took_effect(e, by) && (restored || judge.was_shown(set, by)))) return true;
+    if (record_burnt(e, by) || (took_effect(e, by) && (restored || was_value_shown(e, judge, set, by))))
+      return true;
   }
   return false;
 }

@@ -1,0 +1,47 @@
+#include "tests/sim/fence_oracle.h"
+
+#include <algorithm>
+
+namespace atolldb::sim {
+
+void FenceOracle::note(const World& world, const Update& update, const std::vector<crdt::Part>& parts) {
+  Entry entry{.update = &update, .may_know = {update.dot}};
+  for (const crdt::Part& part : parts) {
+    entry.clears |= part.name == crdt::header_row();
+    entry.adds_value |= part.name == crdt::string_row() && crdt::find(part.live, update.dot) != nullptr;
+    entry.wins |= std::ranges::count(part.fences, update.dot, &crdt::Fence::dot) > 0;
+  }
+  const bool has_rows_ahead = world.facts().ahead(update.machine, update.partition) ||
+                              world.facts().may_have_repaired(world.node(update.machine), update.partition);
+  for (const auto& [dot, earlier] : entries_)
+    if (update.seen.contains(dot) ||
+        (has_rows_ahead && earlier.update->entered[update.region] <= world.now()))
+      entry.may_know.insert(earlier.may_know.begin(), earlier.may_know.end());
+  entries_.emplace(update.dot, std::move(entry));
+}
+
+bool FenceOracle::is_winning_delete(const Dot& dot) const {
+  return entries_.contains(dot) && entries_.at(dot).wins;
+}
+
+const Update* FenceOracle::find_missed_delete(const Dot& dot, const crdt::DotSet& received) const {
+  const auto writer = entries_.find(dot);
+  for (const auto& [other, entry] : entries_)
+    if (entry.wins && entry.holds() && received.contains(other) &&
+        (writer == entries_.end() || !writer->second.may_know.contains(other)))
+      return entry.update;
+  return nullptr;
+}
+
+bool FenceOracle::must_stay(const Dot& dot) const {
+  const auto writer = entries_.find(dot);
+  if (writer == entries_.end() || !writer->second.adds_value || !writer->second.holds()) return false;
+  return std::ranges::none_of(entries_, [&](const auto& one) {
+    const Entry& other = one.second;
+    if (one.first == dot || !other.holds()) return false;
+    return (other.wins && !writer->second.update->seen.contains(one.first)) ||
+           ((other.adds_value || other.clears) && other.may_know.contains(dot));
+  });
+}
+
+}  // namespace atolldb::sim
