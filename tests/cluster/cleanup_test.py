@@ -25,7 +25,7 @@ WRITES: dict[str, Callable[[str], tuple[object, ...]]] = {
 
 
 def cache_bytes(cluster: Cluster, node: str) -> int:
-    return int(cluster.status(node)["databases"][0]["bytes"])
+    return int(cluster.status(node)["databases"][1]["bytes"])
 
 
 class Cleanup(ClusterTest):

@@ -173,7 +173,9 @@ void Evictions::evict_next(uint8_t database, Cache& cache) {
 
 // Commits one update, and returns false if the key has nothing that may go now.
 bool Evictions::evict(const Key& key, Cache& cache, uint64_t estimated_bytes) {
-  if (is_own(key) || (has_record_shape(key) && has_random_record_id(key)) || is_locked_(key)) return false;
+  if (is_own(key) || is_transfer_claim(key) || (has_record_shape(key) && has_random_record_id(key)) ||
+      is_locked_(key))
+    return false;
   crdt::Replica& data = term_.partition.data();
   const Dot dot = term_.next_dot();
   const crdt::Hlc stamp = term_.next_stamp();
