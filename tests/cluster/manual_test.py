@@ -30,6 +30,9 @@ class ExamplesTest(PageTest):
     def test_data_types(self):
         self.run_page("docs/concepts/data-types.md")
 
+    def test_caches(self):
+        self.run_page("docs/operations/caches.md")
+
 
 @unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
 @long_only
