@@ -20,7 +20,7 @@ client_lib = static_library('client',
 client_dep = declare_dependency(link_with: client_lib, include_directories: root_inc,
   dependencies: [crdt_dep, topology_dep, request_dep, threads_dep])
 
-abi = '0.6'  # the version that changed it last
+abi = '0.7'  # the version that changed it last
 # What applications link: the same code with all rooms below it, shared and static, headers and atoll.pc.
 atoll_libraries = both_libraries('atoll',
   link_whole: [client_lib, request_lib, topology_lib, crdt_lib, crdt_with_canaries_lib],

@@ -213,6 +213,22 @@ groups:
       action: 'Unless the key is a cache, use it in one region, or move it to a stretched cluster. See
         docs/operations/alerts.md#atollraces.'
 
+  - alert: AtollCacheOverLimit
+    expr: atoll_cache_over_limit_seconds > 300
+    labels: {severity: warning}
+    annotations:
+      summary: 'The cache in database {{ $labels.database }} stays above its limit on node {{ $labels.instance }}'
+      action: 'Eviction needs a write quorum, so start the stopped nodes. If you have lowered the limit, wait for the
+        cache to shrink. See docs/operations/alerts.md#atollcacheoverlimit.'
+
+  - alert: AtollFencesDropped
+    expr: increase(atoll_fences_dropped_total[1h]) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: 'Concurrent writes may undo deletes of node {{ $labels.instance }} in database {{ $labels.database }}'
+      action: 'Reconnect any absent region, and give full disks or the cache more space. Then repeat the deletes that
+        matter. See docs/operations/alerts.md#atollfencesdropped.'
+
   - alert: AtollConflictsOpen
     expr: atoll_conflicts_open > 0 and sum without (state, type, regions) (increase(atoll_conflicts_total[1h])) > 0
     for: 15m

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "topology/databases.h"
 #include "topology/format.h"
 #include "topology/places.h"
 #include "topology/region_placement.h"
@@ -58,6 +59,9 @@ class Comparison {
     compare("memtable_bytes", std::to_string(from_.memtable_bytes), std::to_string(to_.memtable_bytes));
     compare("feed_hours", std::to_string(from_.feed_hours), std::to_string(to_.feed_hours));
     compare("feed_bytes_max", std::to_string(from_.feed_bytes_max), std::to_string(to_.feed_bytes_max));
+    for (uint8_t database = 0; database < kDatabases; ++database)
+      compare("database " + std::to_string(database) + ":", describe_database(settings_of(from_, database)),
+              describe_database(settings_of(to_, database)));
   }
 
   void compare_region(const Region& before) {

@@ -7,6 +7,7 @@
 
 #include "crdt/base/ensure.h"
 #include "crdt/base/printable.h"
+#include "topology/databases.h"
 #include "topology/places.h"
 #include "topology/wording.h"
 
@@ -65,6 +66,7 @@ void write_link(std::ostream& out, const Topology& t, const Link& link) {
 std::string write(const Topology& topology, bool defaults) {
   std::ostringstream out;
   write_head(out, topology);
+  out << format_databases(topology.databases);
   for (const Region& region : topology.regions)
     if (!is_gone(region)) write_region(out, region, defaults);
   for (const Region& region : topology.regions) {

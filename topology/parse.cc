@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "crdt/base/printable.h"
+#include "topology/databases.h"
 #include "topology/document.h"
 #include "topology/format.h"
 #include "topology/names.h"
@@ -53,12 +54,13 @@ class Parser {
   Parser(std::string_view file, const Value& document) : document_(file, document, "the topology") {}
 
   Topology run() {
-    document_.allow({"cluster", "defaults", "region", "node", "link"});
+    document_.allow({"cluster", "defaults", "region", "node", "link", "database"});
     read_cluster();
     read_defaults();
     for (const Section& section : document_.tables("region")) read_region(section);
     for (const Section& section : document_.tables("node")) read_node(section);
     for (const Section& section : document_.tables("link")) read_link(section);
+    for (const Section& section : document_.tables("database")) read_database(section);
     if (topology_.regions.size() > 1) check_sites();  // A second region is wrong, however many nodes it has.
     check_replicas();
     check_sites();
@@ -185,6 +187,28 @@ class Parser {
                        in_quotes(topology_.region(link.b).name),
                    "one section for each pair of regions");
     topology_.links.push_back(link);
+  }
+
+  void read_database(Section section) {
+    section.allow({"number", "cache_bytes_max", "deletes_win"});
+    const auto number = static_cast<uint8_t>(section.required_number("number", {0, kDatabases - 1}));
+    claim(databases_, uint16_t{number}, section, "number", "number " + std::to_string(number));
+    section.rename("[[database]] " + std::to_string(number));
+    const auto deletes_win = section.flag("deletes_win");
+    DatabaseSettings settings{number, 0, deletes_win.value_or(false)};
+    if (const Value* size = section.find("cache_bytes_max")) {
+      const auto bytes = parse_cache_size(size->kind == Value::Kind::integer ? std::to_string(size->integer)
+                                          : size->kind == Value::Kind::text  ? size->text
+                                                                             : "",
+                                          topology_.placement, number);
+      if (!bytes) section.fail_value("cache_bytes_max", bytes.error().message);
+      if (!deletes_win.value_or(true))
+        section.fail_value("deletes_win", "true, because the deletes of a cache always win");
+      settings.cache_bytes_max = *bytes;
+    } else if (!deletes_win) {
+      section.fail(section.at(), "no setting in " + section.title(), "cache_bytes_max or deletes_win");
+    }
+    set_database(topology_.databases, settings);
   }
 
   std::pair<RegionId, RegionId> ends_of(const Section& section) {
@@ -416,7 +440,7 @@ class Parser {
   std::vector<ReplicaSettings> region_settings_;  // indexed by RegionId
   std::vector<Place> region_places_;              // indexed by RegionId
   std::map<std::string, Place> names_, public_keys_;
-  std::map<uint16_t, Place> numbers_;
+  std::map<uint16_t, Place> numbers_, databases_;
   std::map<std::pair<std::string, uint16_t>, Place> addresses_;
 };
 

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "topology/databases.h"
 #include "topology/places.h"
 
 namespace atolldb::topology {
@@ -25,6 +26,8 @@ class FlatSettings {
     add("memtable_bytes", std::to_string(topology.memtable_bytes));
     add("feed_hours", std::to_string(topology.feed_hours));
     add("feed_bytes_max", std::to_string(topology.feed_bytes_max));
+    for (uint8_t database = 0; database < kDatabases; ++database)
+      add("database " + std::to_string(database), describe_database(settings_of(topology, database)));
     for (const Region& region : topology.regions) {
       if (is_gone(region)) continue;
       add_region(region);
@@ -95,6 +98,16 @@ uint64_t hash_of_setting(const Topology& topology, const std::string& key, const
   return siphash24(topology.placement.seed, key + "=" + value);
 }
 
+// Returns whether `next` fails to record that it replaces the value which the setting has in `now`.
+bool lacks_record_of(const std::string& key, const Revision& now, const Revision& next) {
+  const uint64_t hash = hash_of_setting(now.file, key, FlatSettings(now.file).all().at(key).value);
+  const auto before = std::ranges::find(now.replaced, hash), after = std::ranges::find(next.replaced, hash);
+  if (after == next.replaced.end()) return true;
+  if (before == now.replaced.end() || hash == now.replaced.back()) return false;
+  // An earlier change has replaced the same value. A new record would have overtaken the later entries.
+  return std::find_first_of(next.replaced.begin(), after, before, now.replaced.end()) == after;
+}
+
 }  // namespace
 
 bool was_removed(const Revision& now, const std::string& node) {
@@ -104,13 +117,13 @@ bool was_removed(const Revision& now, const std::string& node) {
 bool drops_feed_unknowingly(const Revision& now, const Revision& next) {
   if (next.number != now.number + 1 || !now.file.has_feed_settings() || next.file.has_feed_settings())
     return false;
-  const std::string key = now.file.feed_hours != 0 ? "feed_hours" : "feed_bytes_max";
-  const uint64_t hash = hash_of_setting(now.file, key, FlatSettings(now.file).all().at(key).value);
-  const auto before = std::ranges::find(now.replaced, hash), after = std::ranges::find(next.replaced, hash);
-  if (after == next.replaced.end()) return true;
-  if (before == now.replaced.end() || hash == now.replaced.back()) return false;
-  // An earlier change has replaced the same value. A new record would have overtaken the later entries.
-  return std::find_first_of(next.replaced.begin(), after, before, now.replaced.end()) == after;
+  return lacks_record_of(now.file.feed_hours != 0 ? "feed_hours" : "feed_bytes_max", now, next);
+}
+
+bool drops_databases_unknowingly(const Revision& now, const Revision& next) {
+  if (next.number != now.number + 1 || now.file.databases.empty() || !next.file.databases.empty())
+    return false;
+  return lacks_record_of("database " + std::to_string(now.file.databases.front().number), now, next);
 }
 
 void note_replaced(const Topology& before, Revision& next) {

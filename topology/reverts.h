@@ -17,6 +17,8 @@ void note_replaced(const Topology& before, Revision& next);
 // Returns whether `next` resets a setting of the change feed without recording the replaced value. That is
 // the sign of a program that does not know the feed, and has skipped its settings in `now`.
 bool drops_feed_unknowingly(const Revision& now, const Revision& next);
+// Returns the same for the settings of databases.
+bool drops_databases_unknowingly(const Revision& now, const Revision& next);
 // Returns whether a recent change has removed a node of this name.
 bool was_removed(const Revision& now, const std::string& node);
 

@@ -61,8 +61,8 @@ struct Link {
 
 struct DatabaseSettings {
   uint8_t number = 0;
-  uint64_t cache_bytes_max =
-      0;                     // A cache evicts keys when one copy of its rows exceeds this size. 0: no cache
+  // A cache evicts keys when one copy of its rows exceeds this size. Other databases have 0 here.
+  uint64_t cache_bytes_max = 0;
   bool deletes_win = false;  // The deletes of a cache win in any case.
   friend bool operator==(const DatabaseSettings&, const DatabaseSettings&) = default;
   void fields(auto& io) { io(number, cache_bytes_max, deletes_win); }
@@ -130,10 +130,11 @@ struct Topology {
   void fields(auto& io) {
     io(cluster, placement.seed.k0, placement.seed.k1, placement.partitions, durability, strict_disks,
        outbox_bytes_max, memtable_bytes, regions, nodes, links, digest);
-    const bool has_feed = has_feed_settings();
+    const bool has_feed = has_feed_settings() || !databases.empty();
     io.behind(placement.by_slots || has_feed, placement.by_slots, placement.whole_databases);
     io.behind(first_format != 0 || has_feed, first_format);
     io.behind(has_feed, feed_hours, feed_bytes_max);
+    io.behind(!databases.empty(), databases);
   }
 };
 

@@ -505,6 +505,34 @@ void add_races(Families& families, const json& status) {
     Families::set(recent, {{"kind", labels[0]}, {"database", labels[1]}, {"key", labels[2]}}, count);
 }
 
+void add_databases(Families& families, const json& databases) {
+  constexpr std::array<std::array<const char*, 3>, 9> kFields{{
+      {"bytes", "atoll_database_bytes", "Size of the database's rows in this node's replicas."},
+      {"cache_bytes_max", "atoll_cache_bytes_max",
+       "Size limit of one copy of the database, or 0 if the database is no cache."},
+      {"over_limit_ms", "atoll_cache_over_limit_seconds",
+       "Time for which a partition of the cache has been above 110 % of its share."},
+      {"evicted", "atoll_evicted_keys_total", "Keys that this node has evicted from the database."},
+      {"evicted_oversized", "atoll_evicted_oversized_keys_total",
+       "Evicted keys that alone exceeded their partition's share of the cache."},
+      {"hits", "atoll_database_hits_total", "Reads by Redis commands that have found data in the database."},
+      {"misses", "atoll_database_misses_total",
+       "Reads by Redis commands that have found no data in the database."},
+      {"fenced_keys", "atoll_fenced_keys",
+       "Keys in this node's replicas whose delete still hides concurrent writes."},
+      {"fences_dropped", "atoll_fences_dropped_total",
+       "Keys whose fences this node has dropped early, so that a concurrent write can undo their delete."},
+  }};
+  for (const auto& [field, name, help] : kFields) {
+    const bool is_counter = std::string_view(name).ends_with("_total");
+    MetricFamily& family = families.add(is_counter ? MetricType::Counter : MetricType::Gauge, name, help);
+    const double unit = std::string_view(field).ends_with("_ms") ? 1e-3 : 1;
+    for (const json& one : databases)
+      Families::set(family, {{"database", std::to_string(one.value("number", 0))}},
+                    unit * number(one, field));
+  }
+}
+
 void add_info(Families& families, const Figures& figures, const json& status) {
   Families::set(families.add(MetricType::Gauge, "atoll_node_info", "Always 1. The labels describe the node."),
                 {{"node", status.value("node", "")},
@@ -558,6 +586,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_info(families, figures, status);
   add_conflicts(families, figures, status);
   add_races(families, status);
+  add_databases(families, status.value("databases", json::array()));
   add_latencies(families, figures.counts);
   add_slow_waits(families, figures.counts);
   add_outcomes(families, figures.counts);

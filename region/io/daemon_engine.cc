@@ -92,6 +92,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
     return storage::raise_directory_format(options.data_directory, form);
   };
   if (daemon.tls) config.host.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
+  config.lookups = daemon.interpreter->lookups();
   config.host.cross_slot_clients = [&daemon] { return daemon.resp->cross_slot_clients(); };
   config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
   config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };

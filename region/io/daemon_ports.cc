@@ -35,6 +35,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.predates_disks = [&daemon](const SeenIn& seen) { return daemon.engine->predates_disks(seen); };
   out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };
   out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };
+  out.cache_bytes_max = [&daemon](uint8_t database) { return daemon.topology.cache_bytes_max(database); };
   out.hash_password = password_secret;
   out.entropy = entropy;
   out.scripts = daemon.scripts;

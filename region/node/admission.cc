@@ -28,6 +28,10 @@ std::optional<Error> refusal_of_proposal(const region::NodeState& state, BytesVi
     return Error{Errc::forbidden,
                  "this `atoll` command is too old to keep track of who has made the open join tokens: "
                  "upgrade the command"};
+  if (next && topology::drops_databases_unknowingly(state.revision, *next))
+    return Error{Errc::forbidden,
+                 "this `atoll` command is too old to know the settings of databases, and would remove them: "
+                 "upgrade the command"};
   if (!next || !topology::drops_feed_unknowingly(state.revision, *next)) return std::nullopt;
   return Error{
       Errc::forbidden,

@@ -55,6 +55,7 @@ class Engine::Impl {
         detour_port(node, reach, streams, cuts),
         detours(detour_port),
         health(node.state(), config.disk_space, [this](NodeNumber peer) { return reach.reaches(peer); }),
+        databases(node, config.lookups),
         departures(node.state()),
         users(node, service_port, config.users, config.seed),
         subscriptions(config.subscriptions),
@@ -221,7 +222,7 @@ class Engine::Impl {
 
   std::string status() {
     return status_json(node, streams, reach, detours, health, departures, cuts, broker, users,
-                       races.records(), copy_waits.recent_fault(),
+                       races.records(), databases, copy_waits.recent_fault(),
                        audit_port ? audit_port->last_backup_ms() : 0);
   }
 
@@ -412,6 +413,7 @@ class Engine::Impl {
   wan::Detours detours;
   std::vector<RegionId> regions = node.state().present;  // the regions that the streams know of
   Health health;
+  DatabaseReport databases;
   Departures departures;
   ServicePort service_port{node};
   UsersPort users;
@@ -555,6 +557,7 @@ void Engine::handle_tick(Now now) {
   impl_->races.handle_tick();
   impl_->check_links(now);
   impl_->health.tick();
+  impl_->databases.tick();
   if (impl_->audit_port) impl_->audit_port->handle_tick();
 }
 

@@ -21,6 +21,7 @@
 #include "region/core/formats/forms.h"
 #include "region/core/state/host.h"
 #include "region/core/state/reply_to.h"
+#include "region/request/lookups.h"
 #include "region/request/overload.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
@@ -90,6 +91,8 @@ struct EngineConfig {
   region::ClearSteps clears;
   std::string version;                                                 // Peers are told this version.
   std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };  // It never blocks.
+  // The status reports these counts of the Redis commands.
+  std::shared_ptr<const region::LookupsByDatabase> lookups = std::make_shared<region::LookupsByDatabase>();
   region::Host host = {};
   region::FileVote vote;        // The node's disk has this vote on the next topology file.
   Duration out_after = {};      // the setting `out_after_s`; zero: this node never acts as a steward

@@ -246,7 +246,8 @@ const char* limit_name(wan::Streams::Limit limit) {
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
                         const wan::Detours& detours, const Health& health, Departures& departures,
                         const Cuts& cuts, const pubsub::Broker& broker, const UsersPort& users,
-                        const RaceRecords& races, const std::string& wait_fault, uint64_t last_backup_ms) {
+                        const RaceRecords& races, const DatabaseReport& databases,
+                        const std::string& wait_fault, uint64_t last_backup_ms) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.agreed_time_ms();
   uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, uncommitted = 0,
@@ -475,6 +476,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   }
   add_suspicions(state, status);
   users.add_to_status(status);
+  databases.add_to_status(status);
   races.add_to_status(state.now.monotonic, status);
   return status.dump();
 }
@@ -504,6 +506,7 @@ std::string digest_json(region::Node& node) {
               {"clock", crdt::to_hex(clocks)},
               {"partitions", partitions},
               {"clocks", partition_clocks},
+              {"sizes", partition_sizes_json(node)},
               {"clearing", clearing},
               {"damaged", damaged}}
       .dump();
@@ -573,6 +576,9 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
     if (lost.field) put_bytes(item, "field", *lost.field, shown_of_name(*lost.field, limits.item_bytes));
     out["journal"].push_back(item);
   }
+  for (const Dot& fence : found.fences) out["fences"].push_back(to_string(fence));
+  for (const auto& hidden : found.fenced_values)
+    out["fenced_values"].push_back(sibling_json(hidden, limits.value_bytes));
   out["timers"] = json::array();
   for (const auto& [dot, until_ms] : found.timers)
     out["timers"].push_back(

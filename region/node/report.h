@@ -6,6 +6,7 @@
 
 #include "region/core/node.h"
 #include "region/node/cuts.h"
+#include "region/node/database_report.h"
 #include "region/node/departures.h"
 #include "region/node/health.h"
 #include "region/node/races/race_records.h"
@@ -20,7 +21,8 @@ namespace atolldb::node {
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
                         const wan::Detours& detours, const Health& health, Departures& departures,
                         const Cuts& cuts, const pubsub::Broker& broker, const UsersPort& users,
-                        const RaceRecords& races, const std::string& wait_fault, uint64_t last_backup_ms);
+                        const RaceRecords& races, const DatabaseReport& databases,
+                        const std::string& wait_fault, uint64_t last_backup_ms);
 std::string digest_json(region::Node& node);
 std::string inspect_json(region::Node& node, KeyView key);
 // The same with long values and collections shortened, so that the report can be sent between regions.

@@ -18,6 +18,11 @@ inline bool is_own(KeyView key) {
   return (key.database() == 0 && key.starts_with(kOwnKeys)) || is_reply_record(key);
 }
 
+// An import or export that follows its source marks its target with such a key, which no cache may evict.
+inline bool is_transfer_claim(KeyView key) {
+  return key.bytes().ends_with("atoll:import:incomplete") || key.bytes().ends_with("atoll:export:incomplete");
+}
+
 // Why such a key is not to be had. Empty: it is, since the key is a user's, or `atoll topology apply` asks.
 std::string why_own(const Request& request);
 

@@ -20,7 +20,7 @@ class Commands {
 
   void set_placement(const Placement& placement) { node_.placement = placement; }
   const Placement& placement() const { return node_.placement; }
-  std::shared_ptr<resp::Lookups>& lookups() { return node_.statistics->lookups; }
+  std::shared_ptr<region::LookupsByDatabase>& lookups() { return node_.statistics->lookups; }
   void set_audience(pubsub::Audience audience) { node_.audience = std::move(audience); }
   const pubsub::Audience& audience() const { return node_.audience; }
   void begin(const Run& run);

@@ -297,7 +297,7 @@ LuaInterpreter::~LuaInterpreter() = default;
 
 void LuaInterpreter::set_audience(pubsub::Audience audience) { commands_->set_audience(std::move(audience)); }
 
-std::shared_ptr<resp::Lookups> LuaInterpreter::lookups() const { return commands_->lookups(); }
+std::shared_ptr<region::LookupsByDatabase> LuaInterpreter::lookups() const { return commands_->lookups(); }
 
 size_t LuaInterpreter::state_bytes() const {
   size_t bytes = 0;

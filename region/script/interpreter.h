@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "crdt/base/placement.h"
+#include "region/request/lookups.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/statistics.h"
 #include "region/services/pubsub/script_messages.h"
@@ -36,7 +37,7 @@ class LuaInterpreter final : public region::Interpreter {
   // `observer` is called when a script that has run FLUSHDB ends without an error, before its update is made.
   void set_flush_observer(FlushObserver observer) { on_flush_ = std::move(observer); }
   // Returns the counts to which scripts and transactions add their reads.
-  std::shared_ptr<resp::Lookups> lookups() const;
+  std::shared_ptr<region::LookupsByDatabase> lookups() const;
   // The memory of Lua between two runs, with the compiled scripts.
   size_t state_bytes() const;
 

@@ -70,7 +70,7 @@ class Installed(unittest.TestCase):
         self.assertEqual((done.returncode, done.stderr), (0, ""))
         self.assertEqual(done.stdout, "greeting: hello\nvisits: 3, red: yes, name: Ada\nitems: 1000 of 1000\n"
                                       "later: hello, called back: Ada\n")
-        self.assertIn("libatoll.so.0.6", run("ldd", program).stdout)
+        self.assertIn("libatoll.so.0.7", run("ldd", program).stdout)
 
     def test_session_example(self):
         program = self.compile(EXAMPLES + "/session.cc", *self.flags("--cflags", "--libs"))

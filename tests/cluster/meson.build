@@ -291,6 +291,12 @@ foreach cases, suite : {'Readers': 'cluster', '--long': 'long'}
   test('cluster changes, suite ' + suite, python, args: [files('changes_test.py'), cases], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: suite, timeout: 600)
 endforeach
+test('cluster database settings', python, args: [files('database_settings_test.py'), 'Settings'],
+  env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 300)
+test('cluster database settings upgrade', python, args: [files('database_settings_test.py'), 'Upgrade'],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 test('cluster change index', python, args: files('change_index_test.py'),
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)

@@ -1,6 +1,7 @@
 diagnosis_tests = executable('diagnosis_test',
   'access_remarks_test.cc',
   'compactions_test.cc',
+  'databases_test.cc',
   'differing_test.cc',
   'healing_test.cc',
   'incidents_test.cc',

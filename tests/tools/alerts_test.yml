@@ -75,6 +75,8 @@ tests:
   - {series: 'atoll_partitions_lacking{instance="AtollUpdatesMissing"}', values: '1x90'}
   - {series: 'atoll_differences_found_total{instance="AtollDifferencesFound"}', values: '0 1x89'}
   - {series: 'atoll_requests_total{instance="AtollUnknownOutcomes",outcome="unknown"}', values: '0+1x90'}
+  - {series: 'atoll_cache_over_limit_seconds{instance="AtollCacheOverLimit",database="0"}', values: '0+60x90'}
+  - {series: 'atoll_fences_dropped_total{instance="AtollFencesDropped",database="0"}', values: '0+1x90'}
   - {series: 'atoll_recent_races{instance="AtollRaces",kind="pop",key="jobs"}', values: '0 1x89'}
   - {series: 'atoll_conflicts_open{instance="AtollConflictsOpen"}', values: '0 1x89'}
   - {series: 'atoll_conflicts_total{instance="AtollConflictsOpen",state="open"}', values: '0 1x89'}
@@ -120,6 +122,8 @@ tests:
     - {value: 1, labels: '{alertname="AtollUpdatesMissing",instance="AtollUpdatesMissing"}'}
     - {value: 1, labels: '{alertname="AtollDifferencesFound",instance="AtollDifferencesFound"}'}
     - {value: 1, labels: '{alertname="AtollUnknownOutcomes",instance="AtollUnknownOutcomes"}'}
+    - {value: 1, labels: '{alertname="AtollCacheOverLimit",instance="AtollCacheOverLimit"}'}
+    - {value: 1, labels: '{alertname="AtollFencesDropped",instance="AtollFencesDropped"}'}
     - {value: 1, labels: '{alertname="AtollRaces",instance="AtollRaces"}'}
     - {value: 1, labels: '{alertname="AtollConflictsOpen",instance="AtollConflictsOpen"}'}
     - {value: 1, labels: '{alertname="AtollBusy",instance="AtollBusy"}'}

@@ -77,8 +77,8 @@ TEST_CASE("topology digest: layout, comments, and order of nodes differ, the fil
 }  // namespace atolldb::topology
 
 #if defined(__x86_64__) && defined(__GLIBCXX__)
-TEST_CASE("topology: programs built with libatoll.so.0.6, they have one of the same size", "[topology]") {
-  CHECK(sizeof(atolldb::topology::Topology) == 200);
+TEST_CASE("topology: programs built with libatoll.so.0.7, they have one of the same size", "[topology]") {
+  CHECK(sizeof(atolldb::topology::Topology) == 224);
   CHECK(sizeof(atolldb::topology::Region) == 120);
 }
 #endif

@@ -53,6 +53,10 @@ TEST_CASE("reverts: an outdated copy would take any setting back, it is named un
       {"outbox_bytes_max", [](Topology& t) { ++t.outbox_bytes_max; }},
       {"feed_hours", [](Topology& t) { ++t.feed_hours; }},
       {"feed_bytes_max", [](Topology& t) { ++t.feed_bytes_max; }},
+      {"database 2",
+       [](Topology& t) {
+         t.databases = {{2, 0, true}};
+       }},
       {"n of region eu", [](Topology& t) { ++t.regions[0].n; }},
       {"r of region eu", [](Topology& t) { ++t.regions[0].r; }},
       {"w of region eu", [](Topology& t) { ++t.regions[0].w; }},

@@ -212,6 +212,38 @@ function linksView(cluster, links) {
   ];
 }
 
+/** @param {Database} database @returns {Child[]} */
+function databaseCells(database) {
+  const { cache_bytes_max: limit, bytes, hits, misses } = database;
+  return [
+    String(database.number),
+    limit ? "Cache" : database.deletes_win ? "Deletes win" : "Plain",
+    bytes === null ? DASH : sizeText(bytes),
+    limit ? sizeText(limit) : DASH,
+    countText(database.evicted),
+    hits + misses ? `${Math.round((100 * hits) / (hits + misses))}%` : DASH,
+    countText(database.fenced_keys),
+    countText(database.fences_dropped),
+  ];
+}
+
+/** @param {Cluster} cluster */
+function databasesView({ databases = [] }) {
+  const names = ["Database", "Setting", "#Size", "#Limit", "#Evicted", "#Hit rate", "#Fenced keys", "#Fences dropped"];
+  return (
+    databases.some((database) => database.deletes_win) &&
+    card("Databases", null, [
+      table(names, databases.map(databaseCells)),
+      h(
+        "footer.small.muted",
+        null,
+        h("p", null, "Sizes are those of one copy. Evictions and reads count from each node's start."),
+        h("p", null, "Fenced keys: recent deletes that still hide concurrent writes"),
+      ),
+    ])
+  );
+}
+
 /** @type {ConsoleScreen} */
 const clusterScreen = {
   title: "Cluster",
@@ -239,6 +271,7 @@ const clusterScreen = {
             ? card("Home and quorum", null, sitesView(cluster.stretched))
             : card("Links between regions", null, linksView(cluster, links)),
         ),
+        databasesView(cluster),
         chartsView(cluster),
       ];
     }),

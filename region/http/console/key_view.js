@@ -180,6 +180,8 @@ function versionView(version) {
     ),
     stringView(version),
     version.type === "stream" ? streamView(version) : itemsView(version),
+    version.fences && h("p.small.muted", null, "A recent delete has left a fence, which hides concurrent writes."),
+    (version.fenced_values || []).map((hidden) => siblingView(hidden, [badge("Hidden by a delete", "failure")])),
     version.journal.length > 0 && h("h4", null, "Conflict journal"),
     version.journal.map((lost) =>
       siblingView(lost, [

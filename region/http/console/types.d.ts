@@ -76,6 +76,17 @@ type Stretched = {
   sites: Site[];
   links: { a: string; b: string; state: string }[];
 };
+type Database = {
+  number: number;
+  cache_bytes_max: number;
+  deletes_win: boolean;
+  bytes: number | null;
+  evicted: number;
+  hits: number;
+  misses: number;
+  fenced_keys: number;
+  fences_dropped: number;
+};
 type Cluster = {
   cluster: string;
   node: string;
@@ -83,6 +94,7 @@ type Cluster = {
   complete: boolean;
   backup_age_ms: number | null;
   findings: Finding[];
+  databases?: Database[];
   regions: { name: string; n: number; r: number; w: number }[];
   nodes: ClusterNode[];
   stretched?: Stretched;
@@ -127,6 +139,8 @@ type KeyVersion = {
   field_count: number;
   more_items?: boolean;
   journal: Sibling[];
+  fences?: string[];
+  fenced_values?: Sibling[];
   replicas: Replica[];
 };
 type Inspection = {

@@ -142,6 +142,7 @@ Answer cluster_answer(Gathered& cluster) {
       {"backup_age_ms", found.backup_age_ms ? OrderedJson(*found.backup_age_ms) : OrderedJson()},
       {"findings", findings_json(found.findings)},
       {"regions", regions_json(cluster.topology)},
+      {"databases", diagnosis::databases_json(found.databases)},
       {"nodes", OrderedJson::array()}};
   if (!found.stretched.is_null()) out["stretched"] = found.stretched;
   for (Gathered::Node& node : cluster.nodes) {

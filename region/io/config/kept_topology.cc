@@ -68,6 +68,7 @@ Status write_topology(const std::string& data_directory, const KeptTopology& kep
   unsigned format = kept.revision.regions.empty() ? 2 : format_of(Feature::region_changes);
   if (kept.revision.excludes_nodes()) format = format_of(Feature::self_healing);
   if (kept.revision.file.has_feed_settings()) format = format_of(Feature::change_feed);
+  if (!kept.revision.file.databases.empty()) format = format_of(Feature::database_settings);
   if (Status raised = storage::raise_directory_format(data_directory, format); !raised) return raised;
   return write_whole(path_of(data_directory), encode_versioned(kKeptVersion, kept));
 }

@@ -242,17 +242,17 @@ Routine info(Conversation& c, const Node& node) {
     if (c.failed(page)) co_return;
     status.values[database] = std::to_string(partition.estimate_keys(page));
   }
-  c.reply.verbatim(info_text(node, status, sections, is_at_cluster_port(c)));
+  c.reply.verbatim(info_text(node, status, sections, c.database, is_at_cluster_port(c)));
 }
 
 // Returns the settings that programs check before they trust a Redis server, as the topology implies them.
-std::vector<std::pair<const char*, std::string>> settings(const Node& node) {
+std::vector<std::pair<const char*, std::string>> settings(const Node& node, uint8_t database) {
   return {{"appendfsync", node.strict ? "always" : "everysec"},
           {"appendonly", "yes"},
           {"databases", std::to_string(kDatabases)},
           {"maxclients", std::to_string(node.figures().clients_max)},
-          {"maxmemory", "0"},
-          {"maxmemory-policy", "noeviction"},
+          {"maxmemory", std::to_string(node.cache_bytes_max(database))},
+          {"maxmemory-policy", eviction_policy(node.cache_bytes_max(database))},
           {"port", std::to_string(node.port)},
           {"proto-max-bulk-len", "16777216"},
           {"save", ""},
@@ -269,7 +269,7 @@ bool is_asked_for(const Conversation& c, BytesView name) {
 
 Routine get_settings(Conversation& c, const Node& node) {
   std::vector<std::pair<const char*, std::string>> shown;
-  for (auto& setting : settings(node))
+  for (auto& setting : settings(node, c.database))
     if (is_asked_for(c, setting.first)) shown.push_back(std::move(setting));
   for (auto& setting : slowlog_parameters(node))
     if (is_asked_for(c, setting.first)) shown.push_back(std::move(setting));
@@ -292,6 +292,11 @@ void refuse_setting(Conversation& c, const std::string& why) {
 
 Routine set_settings(Conversation& c, const Node& node) {
   if (try_set_slowlog_parameters(c, node)) co_return;
+  if (c.words.size() > 2 && (equals(c.words[2], "maxmemory") || equals(c.words[2], "maxmemory-policy")))
+    co_return c.reply.error(
+        "ERR unknown subcommand or option: CONFIG SET cannot change eviction (not offered: run `atoll "
+        "topology database " +
+        std::to_string(c.database) + " --cache SIZE`)");
   if (c.words.size() != 4 || !equals(c.words[2], kEventsSetting))
     co_return c.reply.error(std::string("ERR unknown subcommand or option: CONFIG SET takes only '") +
                             kEventsSetting + "' and its value, or the slow log's parameters (not offered: " +

@@ -97,6 +97,7 @@ void ReadAhead::take_findings(const CommandParser& command, uint8_t database) {
   };
   next_at_ += command.size();
   reply_ = findings_.rest();
+  database_ = database;
   for (const BytesView key : keys)
     if (region::Finding::read(findings_).is_declined() || (has_fallen_back_ && fallen_back_[bit_of(key)]))
       reply_.reset();
@@ -113,7 +114,7 @@ void ReadAhead::write_reply(const Command& command, size_t keys, Writer out) con
   crdt::Reader findings(reply_.value_or(BytesView()));
   for (size_t i = 0; i < keys; ++i) {
     const region::Finding finding = region::Finding::read(findings);
-    out.lookups().count(finding.kind == region::Finding::Kind::value);
+    out.lookups(database_).count(finding.kind == region::Finding::Kind::value);
     finding.kind == region::Finding::Kind::value ? out.bulk(finding.value) : out.null();
   }
 }

@@ -76,6 +76,7 @@ class ReadAhead {
   crdt::Reader findings_{{}};
   std::optional<BytesView> reply_;  // These findings begin with those of the announced command.
   size_t asked_keys_ = 0, used_keys_ = 0;
+  uint8_t database_ = 0;  // The announced command reads this database.
   bool has_fallen_back_ = false;
   std::bitset<256> fallen_back_;  // by partition, modulo the size
   // After attempts that were mostly in vain, more and more runs are skipped.

@@ -25,6 +25,7 @@ void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
   if (!command.has(kLooksUp | Command::kSplitsItems | Command::kSplitsPairs)) return;
   if (comes_in_portions(command, call.words.size())) return begin_coroutine(command, call, site);
   if (command.has(kLooksUp)) lookup_ = call.request->op;
+  lookup_database_ = call.session.database;
 }
 
 void CommandRun::begin_coroutine(const Command& command, Call& call, RunsOn site) {

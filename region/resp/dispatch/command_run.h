@@ -37,7 +37,8 @@ class CommandRun {
   }
   // Requires: the command has no conversation().
   void write_reply(Response&& response, Writer reply) {
-    if (lookup_ != Op{}) count_lookup(reply.lookups(), std::exchange(lookup_, Op{}), response);
+    if (lookup_ != Op{})
+      count_lookup(reply.lookups(lookup_database_), std::exchange(lookup_, Op{}), response);
     render_outcome(reply, std::move(response), render_, option_);
   }
   // Ends the coroutine, and returns its reply. Requires: conversation().
@@ -50,6 +51,7 @@ class CommandRun {
   Render render_ = nullptr;
   int64_t option_ = 0;
   Op lookup_{};  // This is the operation of a read that counts as a hit or a miss.
+  uint8_t lookup_database_ = 0;
 };
 
 }  // namespace atolldb::resp

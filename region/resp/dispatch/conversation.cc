@@ -67,7 +67,7 @@ std::vector<Conversation::Asked> Conversation::take_asked() {
 void Conversation::answer(uint32_t number, region::Response&& response) {
   if (!left_out.empty() && asked_[number].op == region::Op::keys) remove_left_out(asked_[number], response);
   if (region::reads_key(asked_[number].op)) bound(asked_[number], response);
-  if (counts_lookups && questions_ == 1) count_lookup(reply.lookups(), asked_[number].op, response);
+  if (counts_lookups && questions_ == 1) count_lookup(reply.lookups(database), asked_[number].op, response);
   if (paging_ && ask_next_page(response)) return;
   answers_[number] = std::move(response);
   if (++answered_ < asked_.size()) return;

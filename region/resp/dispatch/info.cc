@@ -71,6 +71,18 @@ std::string word(const json& status, const char* name) {
   return at != status.end() && at->is_string() ? at->get<std::string>() : "";
 }
 
+json database_in(const json& status, uint8_t database) {
+  for (const json& one : status.value("databases", json::array()))
+    if (number(one, "number") == database) return one;
+  return json::object();
+}
+
+Lookups all_lookups(const Statistics& statistics) {
+  Lookups sum;
+  for (const Lookups& one : *statistics.lookups) sum = {sum.hits + one.hits, sum.misses + one.misses};
+  return sum;
+}
+
 void write_commands(Text& out, const Statistics& statistics) {
   for (const Command& command : all_commands()) {
     const Statistics::OfCommand& of = statistics.commands()[command.number];
@@ -138,10 +150,12 @@ std::string short_info(const region::Response& response, bool signed_in, bool is
 }
 
 std::string info_text(const Node& node, const region::Response& response, const std::vector<Bytes>& sections,
-                      bool is_cluster_port) {
+                      uint8_t database, bool is_cluster_port) {
   json status = json::parse(response.value, nullptr, false);
   if (!status.is_object()) status = json::object();
   const NodeFigures figures = node.figures();
+  const uint64_t limit = node.cache_bytes_max(database);
+  const json selected = database_in(status, database);
   Text out(sections);
   if (out.section("server", "Server")) {
     out.line("redis_version", kRedisVersion);
@@ -168,8 +182,12 @@ std::string info_text(const Node& node, const region::Response& response, const 
     out.bytes("used_memory_lua", node.lua_bytes);
     out.bytes("used_memory_scripts", node.scripts->bytes());
     out.line("number_of_cached_scripts", uint64_t{node.scripts->count()});
-    out.bytes("maxmemory", 0);
-    out.line("maxmemory_policy", "noeviction");
+    if (const uint64_t held = number(selected, "partitions"); held > 0 && limit > 0)
+      out.line("used_memory_dataset",
+               number(selected, "bytes") *
+                   (node.placement.is_whole(database) ? 1 : node.placement.partitions) / held);
+    out.bytes("maxmemory", limit);
+    out.line("maxmemory_policy", eviction_policy(limit));
     out.line("lazyfree_pending_objects", uint64_t{0});
   }
   if (out.section("persistence", "Persistence")) {
@@ -189,9 +207,11 @@ std::string info_text(const Node& node, const region::Response& response, const 
     out.line("total_net_output_bytes", figures.output_bytes);
     out.line("rejected_connections", figures.refused_connections);
     out.line("expired_keys", number(status, "expired"));
-    out.line("evicted_keys", uint64_t{0});
-    out.line("keyspace_hits", node.statistics->lookups->hits);
-    out.line("keyspace_misses", node.statistics->lookups->misses);
+    out.line("evicted_keys", number(selected, "evicted"));
+    const Lookups lookups =
+        limit > 0 ? node.statistics->lookups->at(database) : all_lookups(*node.statistics);
+    out.line("keyspace_hits", lookups.hits);
+    out.line("keyspace_misses", lookups.misses);
     out.line("tracking_total_keys", uint64_t{node.tracker->key_count()});
     out.line("pubsub_channels", uint64_t{node.subscriptions->topics()[pubsub::Kind::channel].size()});
     out.line("pubsub_patterns", uint64_t{node.subscriptions->topics()[pubsub::Kind::pattern].size()});

@@ -13,10 +13,14 @@ namespace atolldb::resp {
 // not signed in whether the node is ready.
 std::string short_info(const region::Response& status, bool signed_in, bool is_cluster_port);
 
+inline const char* eviction_policy(uint64_t cache_bytes_max) {
+  return cache_bytes_max > 0 ? "allkeys-lrm" : "noeviction";
+}
+
 // `status`: the answer to Op::status with the argument "keys". `sections`: lower case, none is "default".
 // Each is shown once, in Redis' order; "default" leaves out what has a line for each command, "all" and
 // "everything" do not.
 std::string info_text(const Node& node, const region::Response& status, const std::vector<Bytes>& sections,
-                      bool is_cluster_port);
+                      uint8_t database, bool is_cluster_port);
 
 }  // namespace atolldb::resp

@@ -10,6 +10,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/time.h"
+#include "region/request/lookups.h"
 #include "region/resp/dispatch/cross_slot_log.h"
 
 namespace atolldb::resp {
@@ -20,11 +21,8 @@ struct Routed {
   bool operator==(const Routed&) const = default;
 };
 
-// Counts the reads that have found data, and those that have not.
-struct Lookups {
-  uint64_t hits = 0, misses = 0;
-  void count(bool is_hit) { ++(is_hit ? hits : misses); }
-};
+using region::Lookups;
+using region::LookupsByDatabase;
 
 class Statistics {
  public:
@@ -74,7 +72,7 @@ class Statistics {
 
   Routed routed;  // reset() keeps these counts.
   // The port shares these counts with the node's scripts and transactions.
-  std::shared_ptr<Lookups> lookups = std::make_shared<Lookups>();
+  std::shared_ptr<LookupsByDatabase> lookups = std::make_shared<LookupsByDatabase>();
   uint64_t commands_before_reset = 0;  // INFO subtracts this number from a total that must never fall.
   CrossSlotLog cross_slot;
 

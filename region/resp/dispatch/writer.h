@@ -55,7 +55,7 @@ class Writer {
   static char push_mark(Protocol protocol) { return protocol == Protocol::resp3 ? '>' : '*'; }
   void map(size_t pairs) { line(three() ? '%' : '*', static_cast<int64_t>(three() ? pairs : 2 * pairs)); }
 
-  Lookups& lookups() const { return *statistics_->lookups; }
+  Lookups& lookups(uint8_t database) const { return (*statistics_->lookups)[database]; }
   void set_protocol(Protocol protocol) { protocol_ = protocol; }
   Protocol protocol() const { return protocol_; }
   bool three() const { return protocol_ == Protocol::resp3; }

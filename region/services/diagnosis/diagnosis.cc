@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/services/diagnosis/checks.h"
+#include "region/services/diagnosis/databases.h"
 #include "region/services/diagnosis/incidents.h"
 #include "region/services/diagnosis/races.h"
 
@@ -49,6 +50,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   out.fails = std::ranges::any_of(unserved.regions, &Unserved::OfRegion::refuses_requests) ||
               std::ranges::any_of(nodes, [](const auto& node) { return node.contains("unreachable"); });
   out.backup_age_ms = find_backup_age(nodes);
+  out.databases = survey_databases(topology.placement, nodes);
   const SiteSurvey survey = survey_sites(topology, nodes);
   out.stretched = sites_json(survey);
   out.fails |= std::ranges::count(survey.sites, Site::State::cut_off, &Site::state) > 0;
@@ -73,6 +75,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
       "Spread the clients over all nodes, send less, or add nodes.");
   add(Severity::warning, find_weak_writes(nodes));
   add(Severity::warning, find_races(nodes));
+  add(Severity::warning, find_database_troubles(topology.placement, nodes));
   add(Severity::warning, find_cross_slot_clients(topology.placement, nodes));
 
   add(Severity::warning, find_lagging(nodes), kWatchLag);

@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "region/services/diagnosis/databases.h"
 #include "topology/topology.h"
 
 namespace atolldb::diagnosis {
@@ -47,6 +48,7 @@ struct Diagnosis {
   std::optional<uint64_t> backup_age_ms;  // This is the age of the latest backup of all keys.
   bool fails = false;                     // Whether `atoll status` exits with an error.
   nlohmann::ordered_json stretched;       // See sites_json().
+  std::vector<DatabaseSummary> databases;
 };
 
 // `nodes` holds one report for each node of `topology`. `changes` describes a topology change that is in

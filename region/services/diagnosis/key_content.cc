@@ -7,9 +7,9 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-constexpr std::array kContentFields{"type",       "pieces",        "siblings",  "totals",
-                                    "elements",   "element_count", "fields",    "field_count",
-                                    "more_items", "journal",       "expires_ms"};
+constexpr std::array kContentFields{"type",          "pieces", "siblings",     "totals",     "elements",
+                                    "element_count", "fields", "field_count",  "more_items", "journal",
+                                    "expires_ms",    "fences", "fenced_values"};
 
 // Older nodes leave out some of the fields that newer nodes send as null.
 Json without_nulls(const Json& value) {

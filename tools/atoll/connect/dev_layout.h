@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "tools/atoll/base/database_choice.h"
 #include "tools/atoll/base/placement_choice.h"
 #include "topology/topology.h"
 
@@ -44,6 +45,7 @@ struct DevSpec {
   // A stretched cluster has this many nodes at each site, and `regions` names the sites. Otherwise it is
   // empty.
   std::vector<uint32_t> site_nodes = {};
+  DatabaseChoice databases = {};  // This applies only to a new cluster.
 
   bool is_stretched() const { return !site_nodes.empty(); }
   // Two sites cannot fail over, so the first site stores all data, and the second site forwards requests.

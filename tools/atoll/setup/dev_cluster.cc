@@ -85,10 +85,12 @@ Result<DevCluster> DevCluster::open_or_create(const std::string& dir, const DevS
     if (std::error_code ignored; spec.secure && fs::exists(paths.settings(), ignored))
       return {Errc::refused,
               paths.settings() + ": found settings, expected none: a secure cluster gets its own"};
+    if (const auto databases = spec.databases.settings(spec.placement); !databases) return databases.error();
     if (Status possible = check_new(spec); !possible) return possible.error();
   }
   DevSpec kept = *found ? **found : spec;
   kept.placement = spec.placement;
+  kept.databases = spec.databases;
   std::error_code error;
   fs::create_directories(paths.dir(), error);
   if (error) return {Errc::io, "cannot create " + paths.dir() + ": " + error.message()};

@@ -36,6 +36,7 @@ struct DevOptions {
   uint32_t feed_hours = 0;
   std::string wan_delay = "40ms";
   PlacementChoice placement;
+  DatabaseChoice databases;
   std::string target;
   std::vector<std::string> pair;
   bool wipe = false, secure = false, link_only = false, dead = false;
@@ -83,6 +84,7 @@ Result<DevSpec> spec_from(const DevOptions& options) {
                options.secure,
                *placement,
                options.feed_hours};
+  spec.databases = options.databases;
   if (!options.sites.empty())
     if (Status stretched = stretch(spec, options); !stretched) return stretched.error();
   if (Status valid = check(spec); !valid) return valid.error();
@@ -112,6 +114,8 @@ Status check_same(const DevOptions& options, const DevSpec& asked, const DevClus
     return {Errc::refused, cluster.paths().dir() + " holds a cluster with feed_hours = " +
                                std::to_string(cluster.topology().feed_hours) +
                                "; change that setting with `atoll topology apply`"};
+  if (Status same = options.databases.check_same(cluster.topology(), cluster.paths().dir()); !same)
+    return same;
   if (!differs) return options.placement.check_same(cluster.topology().placement, cluster.paths().dir());
   return {Errc::refused,
           cluster.paths().dir() + " holds a cluster of " + describe(made) +
@@ -384,6 +388,7 @@ void add_up(CLI::App& dev, Globals& globals, const Options& options) {
                                              "The simulated one-way delay between regions or sites")
                                  ->capture_default_str();
   options->placement.add_options(command);
+  options->databases.add_options(command);
   options->feed_hours_given = command
                                   .add_option("--feed-hours", options->feed_hours,
                                               "Turn the change feed on, and keep this many hours of it")

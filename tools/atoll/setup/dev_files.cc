@@ -224,12 +224,15 @@ Status write_topology(const std::string& path, const topology::Topology& topolog
 Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   std::error_code error;
   if (fs::exists(paths.topology(), error)) return ok();
+  const auto databases = spec.databases.settings(spec.placement);
+  if (!databases) return databases.error();
   fs::create_directories(paths.dir(), error);
   if (error) return {Errc::io, "cannot create " + paths.dir() + ": " + error.message()};
   if (Status written = write_manifest(paths, spec); !written) return written;
   topology::Topology made = make_topology(spec);
   made.first_format = topology::first_format_of_new(made.placement);
   made.feed_hours = spec.feed_hours;
+  made.databases = *databases;
   fs::remove(paths.token_secret(), error);  // An interrupted command may have left an incomplete secret.
   if (spec.secure)
     if (Status secured = write_secure_files(paths); !secured) return secured;

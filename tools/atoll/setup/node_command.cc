@@ -10,12 +10,14 @@
 
 #include "crdt/base/siphash.h"
 #include "tools/atoll/base/command.h"
+#include "tools/atoll/base/database_choice.h"
 #include "tools/atoll/base/placement_choice.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "tools/atoll/setup/node_service.h"
 #include "tools/atoll/setup/node_settings.h"
+#include "topology/databases.h"
 #include "topology/format.h"
 #include "topology/names.h"
 
@@ -30,6 +32,7 @@ struct InitOptions : NodeService {
   std::string cluster = "atoll", region, zone, address;
   uint16_t number = 0;  // 0: the command chooses the node's number
   PlacementChoice placement;
+  DatabaseChoice databases;
   bool section = false, no_start = false, users = false, usual_tls = false, stretched = false;
 
   bool wants_tls() const { return usual_tls || !certificate.empty(); }
@@ -212,9 +215,12 @@ int make_cluster(const InitOptions& options) {
   const auto placement = options.placement.applied_to(options.stretched ? kPlacementOfStretchedClusters
                                                                         : kPlacementOfNewClusters);
   if (!placement) return report("node init", placement.error());
+  const auto databases = options.databases.settings(*placement);
+  if (!databases) return report("node init", databases.error());
   const std::string region = !options.region.empty() ? options.region : options.stretched ? "sites" : "main";
   const auto text = [&](const Placement& with) {
-    return cluster_of_one(options.cluster, region, with, node, options.stretched);
+    return cluster_of_one(options.cluster, region, with, node, options.stretched) +
+           topology::format_databases(*databases);
   };
   // Names and addresses are validated before the first file is created.
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
@@ -261,6 +267,8 @@ int init(const InitOptions& options) {
   if (options.stretched && !known->is_stretched())
     return refuse(options.topology + " holds a cluster that is not stretched, which cannot change");
   if (const Status same = options.placement.check_same(known->placement, options.topology); !same)
+    return report("node init", same.error());
+  if (const Status same = options.databases.check_same(*known, options.topology); !same)
     return report("node init", same.error());
   if (const Status has = check_has_protections(options); !has) return report("node init", has.error());
   const topology::Node* node = known->find(options.name);
@@ -311,11 +319,13 @@ void register_node(CLI::App& app, Globals& globals) {
       "Use tls.pem and tls.key beside the topology file; with --users, other machines must use TLS");
   options->add_options(*command);
   options->placement.add_options(*command);
+  options->databases.add_options(*command);
   command
       ->add_flag("--section", options->section,
                  "Create no cluster, but the node's key, and print the text to append to the cluster's "
                  "topology file")
-      ->excludes("--placement", "--whole", "--partitions", "--users", "--tls", "--tls-certificate");
+      ->excludes("--placement", "--whole", "--partitions", "--cache", "--deletes-win", "--users", "--tls",
+                 "--tls-certificate");
   command->add_flag("--no-start", options->no_start, "Create the files without starting the node");
   command->callback([&globals, options, command] {
     globals.exit_status = options->stretched ? init_stretched(*options, *command) : init(*options);

@@ -25,6 +25,7 @@
 #include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "tools/atoll/status/topology_remarks.h"
+#include "tools/atoll/topology/databases.h"
 #include "topology/format.h"
 #include "topology/wording.h"
 
@@ -197,6 +198,7 @@ int run_status(const Globals& globals) {
                       {"whole_databases", topology::whole_databases_in(topology.placement)},
                       {"stretched", found.stretched},
                       {"links", diagnosis::links_json(diagnosis::survey_links(nodes))},
+                      {"databases", diagnosis::databases_json(found.databases)},
                       {"unserved", found.unserved},
                       {"backup_age_ms", found.backup_age_ms ? Json(*found.backup_age_ms) : Json()},
                       {"differences", diagnosis::find_lasting_differences(nodes)},
@@ -209,6 +211,10 @@ int run_status(const Globals& globals) {
     print_status(nodes, topology.is_stretched());
     print_links(diagnosis::survey_links(nodes));
     if (!found.stretched.is_null()) print_sites(found.stretched);
+    if (std::ranges::any_of(found.databases, [](const auto& one) { return one.settings.deletes_win; })) {
+      std::cout << "\n";
+      print_databases(found.databases);
+    }
     const std::string file = topology.file_digest();
     if (std::ranges::any_of(nodes, [&](const Json& node) { return text_of(node, "topology") == file; }))
       std::cout << "cluster " << topology.cluster << ": " << topology::describe_placement(topology.placement)

@@ -223,6 +223,9 @@ void print_groups(const std::vector<Group>& groups) {
     print_elements(content);
     print_fields(content);
     print_siblings("overwritten unseen", content.value("journal", Json()));
+    for (const std::string& dot : content.value("fences", std::vector<std::string>()))
+      std::cout << "  fence: the delete " << dot << " hides concurrent writes\n";
+    print_siblings("hidden by a fence", content.value("fenced_values", Json()));
   }
 }
 

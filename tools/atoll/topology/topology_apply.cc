@@ -7,7 +7,9 @@
 
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/clock.h"
+#include "tools/atoll/base/prompt.h"
 #include "tools/atoll/connect/known_cluster.h"
+#include "tools/atoll/topology/databases.h"
 #include "tools/atoll/topology/topology_agreement.h"
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_needs.h"
@@ -237,6 +239,7 @@ class Applying {
     if (Status given_up = give_up_dead(*next); !given_up) return given_up;
     for (const std::string& what : change_in_rings(now_, file, next->out).done) say(what);
     if (Status ready = check_needs(*next); !ready) return ready;
+    if (Status confirmed = confirm_evictions(file); !confirmed) return confirmed;
     const Topology before = now_.file;
     if (Status agreed = agree(*next); !agreed) return agreed;
     if (!dead_.regions.empty()) accept_losses();
@@ -248,6 +251,14 @@ class Applying {
             " and start it with this file where it is to be");
       }
     return ok();
+  }
+
+  Status confirm_evictions(const Topology& file) {
+    const std::vector<std::string> evictions = find_evictions(known_, now_, file);
+    for (const std::string& sentence : evictions) say(sentence);
+    if (evictions.empty() || options_.allows_eviction) return ok();
+    const Status confirmed = ask_to_go_on(options_.prints_json);
+    return confirmed ? ok() : Error{Errc::refused, "nothing was changed: " + confirmed.error().message};
   }
 
   void accept_losses() {

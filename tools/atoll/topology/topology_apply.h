@@ -30,6 +30,8 @@ struct ApplyOptions {
   std::optional<NodeOrder> order;     // `atoll node out`, `in` or `hold`, or `atoll topology home`
   std::vector<std::string> dead;      // names of nodes or regions that do not run, and are not waited for
   uint64_t megabytes_per_second = 0;  // 0: as the change under way has it, or no limit for a new one
+  bool allows_eviction = false;       // A new limit of a cache may evict existing data without a prompt.
+  bool prints_json = false;
 };
 
 // Returns the revision that the nodes use afterwards.

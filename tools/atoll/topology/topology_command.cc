@@ -20,17 +20,20 @@
 #include <vector>
 
 #include "tools/atoll/base/command.h"
+#include "tools/atoll/base/database_choice.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/output.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/known_cluster.h"
+#include "tools/atoll/topology/databases.h"
 #include "tools/atoll/topology/out_command.h"
 #include "tools/atoll/topology/survival.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/topology/topology_plan.h"
 #include "tools/atoll/topology/topology_regions.h"
 #include "topology/copies/stamped_file.h"
+#include "topology/databases.h"
 #include "topology/format.h"
 #include "topology/ring.h"
 #include "topology/sites.h"
@@ -133,6 +136,7 @@ Json topology_json(const Topology& topology, const topology::OutNodes& nodes_out
               {"feed_bytes_max", topology.feed_bytes_max},
               {"regions", Json::array()},
               {"links", Json::array()},
+              {"databases", Json::array()},
               {"remarks", remarks_on(topology)}};
   if (topology.is_stretched()) out["stretched"] = stretched_json(topology, nodes_out);
   for (const Region& region : topology.regions) {
@@ -143,6 +147,9 @@ Json topology_json(const Topology& topology, const topology::OutNodes& nodes_out
     out["regions"].push_back(
         {{"name", region.name}, {"n", region.n}, {"r", region.r}, {"w", region.w}, {"nodes", nodes}});
   }
+  for (const topology::DatabaseSettings& one : topology.databases)
+    out["databases"].push_back(
+        {{"number", one.number}, {"cache_bytes_max", one.cache_bytes_max}, {"deletes_win", one.deletes_win}});
   for (const topology::Link& link : topology.links)
     out["links"].push_back({{"between", {topology.region(link.a).name, topology.region(link.b).name}},
                             {"delay_ms", link.delay_ms},
@@ -174,6 +181,9 @@ void print_topology(const Topology& topology, const topology::OutNodes& nodes_ou
     }
   }
   table.print(std::cout);
+  for (const topology::DatabaseSettings& one : topology.databases)
+    std::cout << "database " << std::to_string(one.number) << ": " << topology::describe_database(one)
+              << "\n";
   if (const Region& region = topology.regions.front(); region.stretched)
     std::cout << "\nstretched over " << joined(topology::sites_of(topology))
               << (region.home_zone.empty() ? ", without a home" : ", with its home at " + region.home_zone)
@@ -223,16 +233,18 @@ extern "C" void tell_and_end(int) {
   ::_exit(128 + SIGINT);
 }
 
-int apply(const Globals& globals, ApplyOptions options, const TopologyEdit& edit = {}) {
+int apply(const Globals& globals, ApplyOptions options, const TopologyEdit& edit = {},
+          const char* name = "topology apply") {
   const auto known = load_cluster(globals);
-  if (!known) return report("topology apply", known.error());
+  if (!known) return report(name, known.error());
   options.own_file = followed_topology_file(globals);
+  options.prints_json = globals.json;
   std::optional<Progress> progress(stderr);
   std::signal(SIGINT, tell_and_end);
   const auto now =
       edit ? edit_topology(*known, edit, options, *progress) : apply_topology(*known, options, *progress);
   progress.reset();
-  if (!now) return report("topology apply", now.error());
+  if (!now) return report(name, now.error());
   remember_topology(globals, *now);
   if (globals.json)
     std::cout << Json{{"file_number", now->number},
@@ -265,6 +277,59 @@ void register_feed_switch(CLI::App& parent, Globals& globals) {
       return ok();
     });
   });
+}
+
+constexpr const char* kAllowsEvictionHelp = "Do not ask before the limit of a cache evicts existing data";
+
+struct DatabaseOptions {
+  std::string number, size;
+  bool deletes_win = false, plain = false, yes = false;
+};
+
+int run_database(const Globals& globals, const DatabaseOptions& options, const CLI::App& command) {
+  constexpr const char* kName = "topology database";
+  const bool is_cache = command.count("--cache") > 0, is_named = command.count("N") > 0;
+  const auto number = is_named ? parse_database_number(options.number) : uint8_t{0};
+  if (!number) return report(kName, number.error());
+  if (!is_cache && !options.deletes_win && !options.plain) {
+    const auto known = load_cluster(globals);
+    const Status listed =
+        known ? list_databases(*known, is_named ? std::optional(*number) : std::nullopt, globals.json)
+              : known.error();
+    return listed ? 0 : report(kName, listed.error());
+  }
+  if (!is_named)
+    return report(
+        kName, {Errc::invalid,
+                "found no database, expected its number, as in `atoll topology database 0 --cache 20GiB`"});
+  const auto edit = [&](const topology::Revision&, Topology& file) -> Status {
+    const auto bytes = is_cache ? parse_cache_option(options.size, file.placement, *number) : uint64_t{0};
+    if (!bytes) return bytes.error();
+    topology::set_database(file.databases, {*number, *bytes, options.deletes_win});
+    return ok();
+  };
+  return apply(globals, {.allows_eviction = options.yes}, edit, kName);
+}
+
+void register_database(CLI::App& parent, Globals& globals) {
+  CLI::App& command = add_command(
+      parent, globals, "database",
+      "Make a database a cache, or let its deletes win; without an option, list the settings and sizes");
+  const auto options = std::make_shared<DatabaseOptions>();
+  command.add_option("N", options->number, "The number of the database, from 0 to 15");
+  command
+      .add_option("--cache", options->size,
+                  "Evict keys when one copy of the database exceeds this size, such as 20GiB or 512mb; "
+                  "deletes win too")
+      ->type_name("SIZE");
+  command.add_flag("--deletes-win", options->deletes_win,
+                   "Let no concurrent write of a string undo a delete, as web sessions need; without "
+                   "--cache, evict nothing");
+  command.add_flag("--plain", options->plain, "Remove the database's setting")
+      ->excludes("--cache", "--deletes-win");
+  command.add_flag("-y,--yes", options->yes, kAllowsEvictionHelp);
+  command.callback(
+      [&globals, &command, options] { globals.exit_status = run_database(globals, *options, command); });
 }
 
 int show(const Globals& globals) {
@@ -333,6 +398,7 @@ void register_topology(CLI::App& app, Globals& globals) {
   show_command.callback([&globals] { globals.exit_status = show(globals); });
 
   register_feed_switch(*topology, globals);
+  register_database(*topology, globals);
 
   CLI::App& plan_command =
       add_command(*topology, globals, "plan",
@@ -356,6 +422,7 @@ void register_topology(CLI::App& app, Globals& globals) {
       "Return to the previous topology file; possible only while the change is in progress");
   apply_command.add_flag("--resume", how->resume,
                          "Continue an interrupted change, and wait until the data has moved");
+  apply_command.add_flag("-y,--yes", how->allows_eviction, kAllowsEvictionHelp);
   apply_command.add_flag("--no-wait", how->no_wait, "Do not wait until the data has moved");
   apply_command
       .add_option("--dead", how->dead,

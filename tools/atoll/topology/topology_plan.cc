@@ -8,6 +8,7 @@
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/known_cluster.h"
+#include "tools/atoll/topology/databases.h"
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_moves.h"
 #include "tools/atoll/topology/topology_needs.h"
@@ -149,6 +150,7 @@ Plan make_plan(const KnownCluster& known, const Revision& now, bool answered, co
       plan.risks.push_back(
           name + " has lost its disk: writes of any age that no remaining disk holds are given up too");
   if (plan.answered && !plan.change.done.empty()) {
+    for (std::string& risk : find_evictions(known, now, file)) plan.risks.push_back(std::move(risk));
     plan.needs = find_region_needs(now, *next, statuses);
     for (std::string& need : find_needs(now, to, statuses, *dead)) plan.needs.push_back(std::move(need));
   }

@@ -134,6 +134,11 @@ std::vector<std::string> find_region_needs(const Revision& now, const Revision& 
             need_of_versions(now, next, statuses, region::Feature::change_feed, "keep a change feed");
         !need.empty())
       needs.push_back(std::move(need));
+  if (!next.file.databases.empty() && now.file.databases.empty())
+    if (std::string need = need_of_versions(now, next, statuses, region::Feature::database_settings,
+                                            "evict keys or let deletes win");
+        !need.empty())
+      needs.push_back(std::move(need));
   if (!next.changes_regions()) return needs;
   if (std::string need = need_of_versions(now, next, statuses, region::Feature::region_changes,
                                           "add or remove regions while they run");

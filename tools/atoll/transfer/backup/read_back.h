@@ -35,6 +35,7 @@ class ReadBack {
   };
   struct Counts {
     uint64_t equal = 0, expired = 0, different = 0, changed = 0, missing = 0;
+    uint64_t evicted = 0;  // These keys are absent from a cache.
   };
   using Namer = std::function<void(Finding, KeyView)>;
 

@@ -119,6 +119,7 @@ class Restore {
   }
 
   Status plan_settings() {
+    warn_of_database_settings(arguments_, cluster_, header(), selection_);
     if (!arguments_.with_settings) {
       if (!arguments_.json && !is_same_cluster() && has_settings_to_restore(header()))
         std::cout << "the backup also holds settings of the change feed or of notifications, which only "
@@ -391,6 +392,7 @@ class Restore {
   }
 
   void report(const ReadBack::Counts& found, JsonObject& object) const {
+    if (found.evicted > 0) object.number("evicted", found.evicted);
     JsonObject(object.open("read_back"))
         .number("equal", found.equal)
         .number("expired", found.expired)
@@ -402,7 +404,8 @@ class Restore {
     std::cout << "read back: " << counted(found.equal, "key") << " as in the backup";
     for (const auto& [count, text] :
          {std::pair(found.different, "different"), std::pair(found.expired, "expired"),
-          std::pair(found.changed, "changed by clients"), std::pair(found.missing, "MISSING")})
+          std::pair(found.evicted, "evicted from a cache"), std::pair(found.changed, "changed by clients"),
+          std::pair(found.missing, "MISSING")})
       if (count > 0) std::cout << ", " << count << " " << text;
     std::cout << std::endl;
   }

@@ -5,6 +5,7 @@
 #include "region/services/pubsub/key_events.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/transfer/backup/cluster_watch.h"
+#include "topology/databases.h"
 #include "topology/format.h"
 
 namespace atolldb::tools::backup {
@@ -29,6 +30,20 @@ Status check_may_change_settings(const Cluster& cluster) {
 }
 
 }  // namespace
+
+void warn_of_database_settings(const Arguments& arguments, const Cluster& cluster, const Header& saved,
+                               const Selection& selection) {
+  const auto old = topology::parse(saved.topology, "the backup's topology");
+  for (uint8_t database = 0; old && database < kDatabases; ++database) {
+    const auto then = topology::settings_of(*old, database),
+               now = topology::settings_of(cluster.topology(), database);
+    if (then == now || selection.database.value_or(database) != database) continue;
+    arguments.warn("database " + std::to_string(database) + " had another setting in the backup's cluster (" +
+                   topology::describe_database(then) + ") than it has here (" +
+                   topology::describe_database(now) + "); " + topology::database_command(then) +
+                   " restores that setting");
+  }
+}
 
 bool has_settings_to_restore(const Header& saved) {
   return !saved.cursors.empty() ||

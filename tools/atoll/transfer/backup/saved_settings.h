@@ -32,6 +32,11 @@ class SettingsRestore {
   std::vector<std::string> changes_;
 };
 
+// Names the selected databases whose settings differ from those of the backup's cluster. No restore changes
+// these settings, because a cache's limit would evict the target's own keys.
+void warn_of_database_settings(const Arguments& arguments, const Cluster& cluster, const Header& saved,
+                               const Selection& selection);
+
 // Returns whether the backup's cluster had the change feed or notifications on.
 bool has_settings_to_restore(const Header& saved);
 

@@ -31,6 +31,9 @@ class AtollTarget final : public Target {
         meter_(meter) {}
 
   std::string name() const override { return name_; }
+  bool is_cached(KeyView key) const override {
+    return cluster_.topology().cache_bytes_max(key.database()) > 0;
+  }
   const backup::Selection& selection() const override { return selection_; }
 
   Status connect() override {
@@ -47,10 +50,17 @@ class AtollTarget final : public Target {
   }
 
   Result<std::vector<std::string>> confirm() override {
-    if (doubts_.empty()) return std::vector<std::string>();
-    return std::vector{"a node of " + name_ +
-                       " has left writes unanswered. If the node is paused, kill it instead of resuming it, "
-                       "because it could still apply these writes"};
+    std::vector<std::string> warnings;
+    for (const topology::DatabaseSettings& one : cluster_.topology().databases)
+      if (one.cache_bytes_max > 0 && selection_.database.value_or(one.number) == one.number)
+        warnings.push_back("database " + std::to_string(one.number) + " of " + name_ +
+                           " is a cache, so the keys that it lacks count as evicted, and not as differences");
+    if (!doubts_.empty())
+      warnings.push_back(
+          "a node of " + name_ +
+          " has left writes unanswered. If the node is paused, kill it instead of resuming it, "
+          "because it could still apply these writes");
+    return warnings;
   }
 
   bool await_replication() override {

@@ -33,6 +33,9 @@ class FollowedCluster final : public Source {
         meter_(meter) {}
 
   std::string name() const override { return "the source"; }
+  bool is_cached(KeyView key) const override {
+    return cluster_.topology().cache_bytes_max(key.database()) > 0;
+  }
   Result<std::vector<uint64_t>> ends(Keys keys) override { return look_up(cluster_, keys, "read"); }
   Result<std::vector<std::string>> confirm() override { return std::vector<std::string>(); }
 
@@ -165,11 +168,14 @@ class FollowedCluster final : public Source {
     return keys * parts() / parts_read;
   }
 
-  Result<uint64_t> count_keys(uint64_t enough) override {
+  Result<uint64_t> count_keys(uint64_t enough) override { return count_up_to(enough, true); }
+  Result<uint64_t> count_uncached_keys(uint64_t enough) override { return count_up_to(enough, false); }
+
+  Result<uint64_t> count_up_to(uint64_t enough, bool with_caches) {
     backup::Meter silent("counting", 0, backup::Meter::Shown::no);
     backup::KeyCounter counter;
     const auto dumped = backup::dump(cluster_, selection_, silent, [&](backup::Line&& line) {
-      counter.add(line);
+      if (with_caches || !is_cached(line.piece.key)) counter.add(line);
       return counter.keys() < enough ? ok() : Error();
     });
     if (!dumped && counter.keys() < enough) return dumped.error();

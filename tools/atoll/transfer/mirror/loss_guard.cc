@@ -14,6 +14,10 @@ Result<Overlap> LossGuard::find_overlap(const History& history) {
   const auto add = [&](const Key& key, uint64_t held, uint64_t original) {
     overlap.is_occupied = true;
     if (held == kAbsent || is_about_to_expire(held)) return;
+    if (!covers(key)) {
+      ++overlap.cached;
+      return;
+    }
     const bool is_lost = original == kAbsent || is_cut_short(held, original, wall_now_ms());
     if (ledger_.is_watched(KeyHash()(key))) {
       ++overlap.watched;
@@ -91,7 +95,7 @@ Status LossGuard::judge(const Overlap& overlap, const History& history) {
   if (!history.is_broken || overlap.watched == 0) return ok();
   // Only the number of the young keys matters, because a queue may have replaced all its jobs meanwhile.
   const uint64_t all = overlap.shared + lost + overlap.watched;
-  const auto left = source_.count_keys(all);
+  const auto left = source_.count_uncached_keys(all);
   if (!left) return left.error();
   const uint64_t missing = excess(all, *left);
   return missing >= kLostKeysMin && missing > *left ? loss(left_with(*left, all)) : ok();
@@ -160,7 +164,7 @@ Result<uint64_t> LossGuard::count_source(uint64_t kept, uint64_t enough) {
   const Instant began = monotonic_now();
   const uint64_t estimate = scanned_ + excess(kept, kept_at_scan_);
   if (began < next_scan_at_ && (is_scan_whole_ || estimate >= enough)) return estimate;
-  auto keys = source_.count_keys(2 * enough);
+  auto keys = source_.count_uncached_keys(2 * enough);
   if (!keys || source_.counts_quickly()) return keys;
   next_scan_at_ = began + (monotonic_now() - began) * 20;
   kept_at_scan_ = kept;

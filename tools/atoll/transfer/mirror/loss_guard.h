@@ -5,7 +5,8 @@
 //   that the source still has all its earlier writes. Otherwise a client's write looks like an older disk.
 // - No loss of most keys is followed, whether flushes, evictions, deletions or shortened TTLs have caused it.
 //
-// A key that expires at the time with which it was copied is no loss.
+// A key that expires at the time with which it was copied is no loss. Neither rule covers the keys of a
+// database that a cluster on either side has declared a cache.
 
 #include <algorithm>
 #include <cstdint>
@@ -28,6 +29,7 @@ struct Overlap {
   bool is_occupied = false;  // The target has a selected key, even if only one that is about to expire.
   uint64_t affected = 0,
            affected_lost = 0;  // These parts of keys() and lost() are those of History::affects.
+  uint64_t cached = 0;         // These keys lie in a cache, so they count in no other number.
 
   uint64_t lost() const { return lacking + cut_short; }
   uint64_t keys() const { return shared + lost(); }
@@ -55,6 +57,7 @@ class LossGuard {
         allows_all_(allows_all),
         advice_(std::move(advice)) {}
 
+  bool covers(KeyView key) const { return !source_.is_cached(key) && !target_.is_cached(key); }
   // Lists all selected keys of the target, and changes nothing.
   Result<Overlap> find_overlap(const History& history = {});
   // Starts to count anew. The operator has agreed to these losses.
@@ -70,7 +73,7 @@ class LossGuard {
   Status cover_writes() { return source_.bookmark() == bookmark_ ? claim_.check() : renew_bookmark(); }
   // Takes the ends of a key before and after its copy.
   void note(KeyView key, uint64_t before, uint64_t after, uint64_t now_ms) {
-    if (!allows_all_) ledger_.note(KeyHash()(key), before, after, now_ms);
+    if (!allows_all_ && covers(key)) ledger_.note(KeyHash()(key), before, after, now_ms);
   }
   // Must precede the deletions, and the copies that cut lives short. Fails if the copy would have lost more
   // keys than it keeps.

@@ -12,6 +12,7 @@
 #include "tools/atoll/transfer/mirror/imports.h"
 #include "tools/atoll/transfer/mirror/session.h"
 #include "tools/atoll/transfer/redis/listener.h"
+#include "topology/databases.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools::migration {
@@ -28,9 +29,29 @@ void warn_of_servers(const backup::Arguments& arguments, RedisSource& source) {
         "key at a time if memory is short; the ACL rule +memory|usage allows the command");
 }
 
+void warn_of_eviction(const backup::Arguments& arguments, RedisSource& source,
+                      const topology::Topology& target) {
+  uint64_t limit = 0;
+  for (const Server& server : source.servers())
+    if (server.info().text("maxmemory_policy") != "noeviction") limit += server.info().number("maxmemory");
+  if (limit == 0) return;
+  const auto keyspace = source.ask_keyspace();
+  for (uint8_t database = 0; keyspace && database < kDatabases; ++database) {
+    if (!keyspace->contains(database) || target.cache_bytes_max(database) > 0 ||
+        source.selection().database.value_or(database) != database)
+      continue;
+    const uint64_t shares = target.placement.is_whole(database) ? 1 : target.placement.partitions;
+    arguments.warn(
+        source.name() + " evicts keys at its maxmemory, but database " + std::to_string(database) +
+        " of the cluster never evicts. If any key of that database may be evicted, run " +
+        topology::database_command({database, std::max(limit, shares * topology::kCacheShareMin)}));
+  }
+}
+
 std::string losses_in(const Overlap& overlap) {
   const std::string text =
-      "the source lacks " + std::to_string(overlap.lacking) + " of these " + counted(overlap.keys(), "key");
+      "the source lacks " + std::to_string(overlap.lacking) + " of these " + counted(overlap.keys(), "key") +
+      (overlap.cached > 0 ? ", not counting " + counted(overlap.cached, "key") + " in caches" : "");
   return overlap.cut_short == 0
              ? text
              : text + ", and has much shorter TTLs for " + std::to_string(overlap.cut_short) + " others";
@@ -127,6 +148,10 @@ class LiveImport {
     std::vector<Bytes> absent;
     for (size_t i = 0; i < names.size(); ++i)
       if ((*ends)[i] == kAbsent) absent.push_back(names[i]);
+    if (!keys.empty() && cluster_.topology().cache_bytes_max(keys.front().database()) > 0) {
+      evicted_keys_ += absent.size();
+      return ok();
+    }
     return fresh.fetch(database, absent, [&](size_t, const rdb::Entry& entry, BytesView payload) {
       if (payload.empty()) return ok();
       Fingerprint print;
@@ -151,6 +176,9 @@ class LiveImport {
     }
     if (!census) return census.error();
     for (const std::string& warning : census->warnings) arguments_.warn(warning);
+    if (evicted_keys_ > 0)
+      arguments_.warn("the cluster's caches lack " + counted(evicted_keys_, "key") + " of " + source_.name() +
+                      ", which count as evicted; `atoll topology database` shows the limits");
     if (missing.count > 0)
       return {Errc::corrupt, "the cluster lacks " + counted(missing.count, "key") + " of " + source_.name() +
                                  ":" + missing.lines + census->shortfall};
@@ -273,6 +301,7 @@ class LiveImport {
   const Cluster& cluster_;
   Findings findings_;
   bool is_checked_ = false;
+  uint64_t evicted_keys_ = 0;
   // The keys that were not about to expire in the latest walk, and in the first walk.
   uint64_t lasting_keys_ = 0, checked_lasting_keys_ = 0;
 };
@@ -292,6 +321,7 @@ Status run_live_import(const backup::Arguments& arguments, const ImportOptions& 
   const auto cluster = arguments.connect();
   if (!cluster) return backup::unwritten(cluster.error());
   warn_of_spread_databases(arguments, *source, cluster->topology().placement);
+  warn_of_eviction(arguments, *source, cluster->topology());
   LiveImport live(arguments, options, *source, *cluster);
   return options.follows ? live.follow() : live.copy_once();
 }

@@ -211,8 +211,9 @@ void Session::show_progress(Phase phase, uint64_t keys, uint32_t parts_done) {
 Status Session::check_losses() {
   const auto warning = shared_.guard.check([this]() -> Result<KeyList> {
     KeyList found;
-    const Mirror::Pass pass{.action = Action::compare,
-                            .different = [&found](const Key& key) { found.add(key); }};
+    const Mirror::Pass pass{.action = Action::compare, .different = [&](const Key& key) {
+                              if (shared_.guard.covers(key)) found.add(key);
+                            }};
     const Status listed = shared_.target.list(
         [&](Keys keys, std::span<const uint64_t>) { return shared_.mirror.pass_keys(keys, pass); });
     if (!listed) return listed.error();
@@ -307,7 +308,8 @@ Result<bool> Session::check_samples() {
   next_samples_at_ = monotonic_now() + kTargetCheckEvery;
   std::vector<Key> keys;
   for (const auto& [database, sample] : samples_)
-    if (sample.end != kAbsent && !is_about_to_expire(sample.end)) keys.push_back(sample.key);
+    if (sample.end != kAbsent && !is_about_to_expire(sample.end) && !shared_.target.is_cached(sample.key))
+      keys.push_back(sample.key);
   const auto ends = shared_.target.ends(keys);
   if (!ends) return ends.error();
   return std::ranges::count(*ends, kAbsent) > 0;

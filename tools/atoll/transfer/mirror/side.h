@@ -16,6 +16,8 @@ class Side {
   virtual std::string name() const = 0;
   // Returns the end of each key (presence.h).
   virtual Result<std::vector<uint64_t>> ends(Keys keys) = 0;
+  // Returns whether the key lies in a database that a cluster has declared a cache.
+  virtual bool is_cached(KeyView) const { return false; }
   // Says how exactly the side tells expiry times.
   virtual Slack slack() const { return Slack::of_clocks; }
   // Checks at the end of a cut-over that the right servers were used. Returns warnings.
