@@ -29,7 +29,7 @@ import time
 from pathlib import Path
 from typing import Iterator
 
-from endurance_loads import next_pipeline
+from endurance_loads import DATABASE_SETTINGS, next_pipeline
 from endurance_plot import plot
 from endurance_sampler import MIB, Sampler
 from endurance_verdict import CYCLES, PHASES, Run, judge
@@ -152,6 +152,8 @@ def measure(build: str, seconds: float, rate: float, out: Path) -> None:
         for node in cluster.names():
             stack.callback(shutil.copy, Path(cluster.node_dir(node), "log.txt"), out / f"{node}.txt")
         cluster.add_to_topology("[defaults]", f"feed_hours = 1\nfeed_bytes_max = {FEED_BYTES}")
+        for database, setting in DATABASE_SETTINGS.items():
+            cluster.run("topology", "database", str(database), *setting, "-t", cluster.topology)
         backup = stack.enter_context(continuous_backup(cluster, out))
         probe = stack.enter_context(LagProbe({region: cluster.port(region + "-1") for region in cluster.regions}))
         regions = {cluster.port(node): region for region in cluster.regions for node in cluster.names(region)}

@@ -1,7 +1,7 @@
 """The application of the endurance benchmark.
 
 To add a load, write a function that returns one pipeline of a region, and give the function a row in LOADS. The live
-data of a load must reach its final size within about a minute."""
+data of a load must reach its final size within about two minutes."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ from pipelined_load import Pipeline, random_value
 from servers import Client
 
 command = Client.encode
+CACHE_DATABASE, LOGIN_DATABASE = 2, 3
+DATABASE_SETTINGS = {CACHE_DATABASE: ["--cache", "16MiB"], LOGIN_DATABASE: ["--deletes-win"]}
 
 
 def short_lived_keys(region: str) -> list[bytes]:
@@ -53,6 +55,21 @@ def conflicts(_: str) -> list[bytes]:
     return [command("SET", "banner", random_value(50))]
 
 
+def cached_fragments(_: str) -> list[bytes]:
+    """All regions fill and invalidate the same skewed keys. The keys have no TTL, so only evictions bound them."""
+    keys = [f"fragment:{int(1e7 * random.random() ** 4)}" for _ in range(16)]
+    return [*(command("GET", key) for key in keys[:6]),
+            *(command("SET", key, random_value(1000)) for key in keys[6:14]),
+            *(command("DEL", key) for key in keys[14:])]
+
+
+def logins(_: str) -> list[bytes]:
+    """Two of five visitors log out. No key is used again, so no later write removes the fence of a logout."""
+    keys = [f"login:{getrandbits(64)}" for _ in range(5)]
+    return [*(command("SET", key, random_value(300), "EX", 60) for key in keys),
+            *(command("GET", key) for key in keys), *(command("DEL", key) for key in keys[:2])]
+
+
 class Load(NamedTuple):
     pipeline: Callable[[str], list[bytes]]
     weight: int  # The weights give the loads' shares of the pipelines.
@@ -60,7 +77,8 @@ class Load(NamedTuple):
 
 
 LOADS = [Load(short_lived_keys, 20), Load(sessions, 30), Load(counters, 10), Load(collections, 10),
-         Load(collections, 5, database=1), Load(deletes, 10), Load(conflicts, 15)]
+         Load(collections, 5, database=1), Load(deletes, 10), Load(conflicts, 15),
+         Load(cached_fragments, 20, CACHE_DATABASE), Load(logins, 10, LOGIN_DATABASE)]
 DATABASES = sorted({load.database for load in LOADS})
 LOTS = [load for load in LOADS for _ in range(load.weight)]
 

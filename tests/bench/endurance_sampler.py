@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 from typing import Any, Callable, TextIO
 
-from endurance_loads import DATABASES
+from endurance_loads import CACHE_DATABASE, DATABASE_SETTINGS, DATABASES
 from lag_probe import LagProbe
 from paced_load import percentile
 from pipelined_load import PipelinedLoad
@@ -99,7 +99,12 @@ class Sampler:
         for origin, lag in self._probe.lags_of(region).items():
             self.record(t, link=f"{origin} to {region}", lag=lag.least, lag_max=lag.most,
                         **largest("reported_lag", f'atoll_region_behind_seconds{{from="{region}",to="{origin}"}}'))
-        self.record(t, region=region, **largest("backlog", "atoll_outbox_bytes", MIB))
+        self.record(t, region=region, **largest("backlog", "atoll_outbox_bytes", MIB),
+                    **largest("cache", f'atoll_database_bytes{{database="{CACHE_DATABASE}"}}', MIB))
+        if reports:
+            self.record(t, region=region, fences=max(
+                sum(report.get(f'atoll_fenced_keys{{database="{number}"}}', 0) for number in DATABASE_SETTINGS)
+                for report in reports))
 
     def _sample_load(self, t: float) -> None:
         tally, seconds, self._tallied_at = self._load.take_tally(), t - self._tallied_at, t

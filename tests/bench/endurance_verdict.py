@@ -35,6 +35,8 @@ SERIES = {"lag": Series("Lag that clients measure, s", 1),
           "disk": Series("Disk space, MiB", 32),
           "rows": Series("Stored rows", 5000),
           "journal": Series("Conflict journal records", 100),
+          "cache": Series("Size of the cache, MiB", 1),
+          "fences": Series("Keys with fences", 1000, 0.5),
           "live_keys": Series("Live keys", 1000, 0.2)}
 
 
