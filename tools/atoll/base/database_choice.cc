@@ -1,6 +1,5 @@
 #include "tools/atoll/base/database_choice.h"
 
-#include <CLI/CLI.hpp>
 #include <charconv>
 #include <set>
 
@@ -22,21 +21,6 @@ Result<uint64_t> parse_cache_option(std::string_view size, const Placement& plac
   return {Errc::invalid,
           "found the cache size \"" + printable(size) + "\", expected " + bytes.error().message +
               (size == "0" ? ". For no limit, use " + topology::database_command({database}) : "")};
-}
-
-void DatabaseChoice::add_options(CLI::App& command) {
-  command
-      .add_option(
-          "--cache", caches,
-          "Make database N, by default 0, a cache of this size, such as 20GiB or 1=512mb (repeatable)")
-      ->type_name("[N=]SIZE")
-      ->allow_extra_args(false);
-  command
-      .add_option("--deletes-win", deletes_win,
-                  "Let no concurrent write of a string undo a delete in this database (repeatable)")
-      ->type_name("N")
-      ->delimiter(',')
-      ->allow_extra_args(false);
 }
 
 Result<std::vector<topology::DatabaseSettings>> DatabaseChoice::settings(const Placement& placement) const {
