@@ -29,9 +29,9 @@ void abandon_hidden_layers(const KeyRows& key, const Row& string, const Dot& dot
   const std::vector<LayerMark> marks = marks_of(key);
   for (const Live& head : string.hidden)
     for (const uint64_t layer : layers_of(head)) {
-      const auto at = std::ranges::lower_bound(parts, mark_row(layer), {}, &Part::name);
+      const auto at = std::ranges::lower_bound(parts, crdt::mark_row(layer), {}, &Part::name);
       const bool is_marked = std::ranges::count(marks, layer, &LayerMark::layer) > 0 ||
-                             (at != parts.end() && at->name == mark_row(layer));
+                             (at != parts.end() && at->name == crdt::mark_row(layer));
       if (!is_marked)
         parts.insert(at, LayerMark{.layer = layer, .state = LayerMark::State::abandoned}.rewritten(dot));
     }

@@ -25,7 +25,7 @@
 #include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "tools/atoll/status/topology_remarks.h"
-#include "tools/atoll/topology/databases.h"
+#include "tools/atoll/topology/database_reports.h"
 #include "topology/format.h"
 #include "topology/wording.h"
 

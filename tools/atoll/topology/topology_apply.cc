@@ -9,7 +9,7 @@
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/prompt.h"
 #include "tools/atoll/connect/known_cluster.h"
-#include "tools/atoll/topology/databases.h"
+#include "tools/atoll/topology/database_reports.h"
 #include "tools/atoll/topology/topology_agreement.h"
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_needs.h"

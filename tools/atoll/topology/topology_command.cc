@@ -26,7 +26,7 @@
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/known_cluster.h"
-#include "tools/atoll/topology/databases.h"
+#include "tools/atoll/topology/database_reports.h"
 #include "tools/atoll/topology/out_command.h"
 #include "tools/atoll/topology/survival.h"
 #include "tools/atoll/topology/topology_apply.h"

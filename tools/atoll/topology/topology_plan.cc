@@ -8,7 +8,7 @@
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/known_cluster.h"
-#include "tools/atoll/topology/databases.h"
+#include "tools/atoll/topology/database_reports.h"
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_moves.h"
 #include "tools/atoll/topology/topology_needs.h"

@@ -1,4 +1,4 @@
-#include "tools/atoll/topology/databases.h"
+#include "tools/atoll/topology/database_reports.h"
 
 #include <algorithm>
 #include <iostream>
