@@ -210,8 +210,8 @@ groups:
     annotations:
       summary: 'Regions have duplicated a {{ $labels.kind }} of the key
         {{ $labels.key | reReplaceAll "^$" "(unnamed)" }}'
-      action: 'Unless the key is a cache, use it in one region, or move it to a stretched cluster. See
-        docs/operations/alerts.md#atollraces.'
+      action: 'Use the key in one region, or move it to a stretched cluster. If the key is a cache entry, declare its
+        database a cache. See docs/operations/alerts.md#atollraces.'
 
   - alert: AtollCacheOverLimit
     expr: atoll_cache_over_limit_seconds > 300

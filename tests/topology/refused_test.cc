@@ -33,11 +33,12 @@ void check_refused(const std::string& text, std::string_view message) {
 TEST_CASE("refused topology: wrong cluster, place and remedy named", "[topology][G10]") {
   const auto row = GENERATE(values<Refused>({
       {"[cluster]", "cluster = 1\n[clusters]",
-       "t.toml:2:2: found unknown key \"clusters\" in the topology, expected cluster, defaults, region, node "
-       "or link; did you mean \"cluster\"?"},
+       "t.toml:2:2: found unknown key \"clusters\" in the topology, expected cluster, defaults, region, "
+       "node, "
+       "link or database; did you mean \"cluster\"?"},
       {"[cluster]", "[clutser]",
-       "t.toml:1:2: found unknown key \"clutser\" in the topology, expected cluster, defaults, region, node "
-       "or link; did you mean \"cluster\"?"},
+       "t.toml:1:2: found unknown key \"clutser\" in the topology, expected cluster, defaults, region, node, "
+       "link or database; did you mean \"cluster\"?"},
       {"name = \"shop\"\n", "",
        "t.toml:1:1: found no name in [cluster], expected the key name with a name: a letter or digit, then "
        "letters, digits, '-', '_' or '.', at most 63 in all"},
@@ -241,8 +242,8 @@ TEST_CASE("refused topology: wrong nodes, place and remedy named", "[topology][G
 TEST_CASE("refused topology: wrong links, place and remedy named", "[topology][G10]") {
   const auto row = GENERATE(values<Refused>({
       {"[[region]]", "[[regions]]",
-       "t.toml:8:3: found unknown key \"regions\" in the topology, expected cluster, defaults, region, node "
-       "or link; did you mean \"region\"?"},
+       "t.toml:8:3: found unknown key \"regions\" in the topology, expected cluster, defaults, region, node, "
+       "link or database; did you mean \"region\"?"},
       {"between = [\"eu\", \"us\"]\n", "",
        "t.toml:38:1: found no between in [[link]], expected the key between with the names of two different "
        "regions: [\"eu\", \"us\"]"},
