@@ -205,7 +205,6 @@ const std::map<std::string, Faults>& scripts() {
 
 sim::Plan plan_of(const std::string& where, uint64_t seed) {
   if (where == "everything" || where == "twice") return sim::draw_recorded_swarm(seed);
-  if (where == "swarm") return sim::draw_swarm(seed);
   if (where == "caches") return sim::draw_cache_swarm(seed);
   sim::Plan plan = sim::make_plan(scenario(where), seed);
   const auto scripted = scripts().find(where);

@@ -12,7 +12,6 @@ namespace atolldb::canaries {
 
 // The place of a hunt is one of these:
 // - "everything": the simulator without a scenario (tests/sim/swarm.h). "twice" runs each seed twice (G13).
-// - "swarm": the general seeds with all their stories, including tests/sim/fence_story.h.
 // - "caches": sim::draw_cache_swarm().
 // - "model": histories of replicas against the oracle (tests/crdt/random_history.h).
 // - "list model": histories of a list that several regions replace (tests/crdt/list_history.h).

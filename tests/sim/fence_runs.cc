@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <array>
 
+#include "tests/sim/fence_story.h"
 #include "tests/sim/redis_client.h"
+#include "tests/sim/run.h"
 #include "tests/sim/stage.h"
 #include "topology/places.h"
 
@@ -251,12 +253,30 @@ void fences_leave_room_in_cache(uint64_t seed) {
   s.expect_lasting("EXISTS page:1999", "0");
 }
 
+// The story of the general seeds runs under random faults, with almost no other load.
+void fence_story_alone(uint64_t seed) {
+  Scenario scenario;
+  scenario.regions = {2, 3};
+  scenario.nodes = {1, 3};
+  scenario.partitions = scenario.operations_per_second = {1, 1};
+  scenario.seconds = {8, 20};
+  scenario.fault_every_ms = {300, 2'000};
+  scenario.by_slots = true;
+  scenario.loads = {Load{}};
+  Plan plan = make_plan(scenario, seed);
+  plan_fence_story(plan);
+  const RunResult result = run(plan, {.keep_lines = Stage::trace_to != nullptr});
+  for (const auto& [at, text] : result.lines) *Stage::trace_to << at.ns / 1'000'000 << ' ' << text << '\n';
+  if (result.violation) expect(false, result.violation->property + ": " + result.violation->what);
+}
+
 struct FenceRun {
   std::string_view name;
   void (*run)(uint64_t seed);
 };
 
 constexpr std::array kFenceRuns{
+    FenceRun{"fences: story", fence_story_alone},
     FenceRun{"fences: logouts", logouts_across_cut},
     FenceRun{"fences: refill", refill_behind_fence},
     FenceRun{"fences: restart", fences_after_restart},

@@ -21,6 +21,7 @@ using region::Outcome;
 using region::Request;
 using region::Response;
 
+// The load of the change feed writes to the cache, too.
 constexpr uint8_t kSessionDatabase = 8, kCacheDatabase = 9;
 constexpr uint64_t kStoryShareBytes = 80U << 10;
 
@@ -127,7 +128,8 @@ class FenceStory {
       request.w = 1;
     request.by_user = region::should_guard(request, region::Guarding::all) && dice_.chance(2, 3);
     const std::string name = info_of(request.op).name + (" " + request.key.bytes()) + " " +
-                             request.value.substr(0, 6) + (request.w == 1 ? " weak" : "");
+                             (request.op == Op::bitfield ? word(numbers_) : request.value.substr(0, 6)) +
+                             (request.w == 1 ? " weak" : "");
     const Bytes key = request.key.bytes();
     const size_t first = world_.facts().updates().size();
     world_.request(*machine, std::move(request), [=, this, at = *machine](const Response* response) {
@@ -318,13 +320,15 @@ class FenceStory {
   void expect_clean(uint32_t machine) {
     std::map<uint8_t, uint64_t> stored;
     std::map<PartitionId, uint64_t> cached;
+    std::set<Bytes> long_keys;
     uint64_t fenced = 0;
     const bool is_intact = world_.walk_rows(machine, [&](BytesView row_key, BytesView row) {
       const auto parts = crdt::parse_row_key(row_key);
       if (!parts || (parts->key.database() != kSessionDatabase && parts->key.database() != kCacheDatabase))
         return;
-      const uint64_t bytes =
-          crdt::digest_of_row(row_key, parts->name.tag, row).value_or(crdt::RowDigest()).bytes;
+      uint64_t bytes = crdt::digest_of_row(row_key, parts->name.tag, row).value_or(crdt::RowDigest()).bytes;
+      if (crdt::is_of_long_key(row_key) && long_keys.emplace(parts->prefix).second)
+        bytes += crdt::size_in_fingerprint(parts->key.bytes());
       stored[parts->key.database()] += bytes;
       if (parts->key.database() == kCacheDatabase) cached[parts->place.partition] += bytes;
       if (parts->name == crdt::string_row() && crdt::is_fenced(row)) ++fenced;
