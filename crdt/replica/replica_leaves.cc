@@ -43,11 +43,29 @@ LeafSurvey survey_leaf(Rows& rows, const LeafDigests& digests, uint32_t leaf) {
   return out;
 }
 
+// Returns whether another row of the same key has a digest. The search gives up among very many baselines,
+// and the scrub then corrects the database's size.
+bool has_other_digested_row(Rows& rows, BytesView own) {
+  constexpr size_t kSearchedRowsMax = 256;
+  const BytesView prefix = own.substr(0, own.size() - 1 - sizeof(RowId));
+  size_t left = kSearchedRowsMax;
+  const auto visit = [&left](BytesView, BytesView row) {
+    left = holds_live(row) || is_dated(row) ? 0 : left - 1;
+    return left > 0;
+  };
+  rows.walk(Bytes(own) + '\0', key_end(prefix), std::cref(visit));
+  if (left > 0) rows.walk(prefix, own, std::cref(visit));
+  return left == 0;
+}
+
 }  // namespace
 
 void Replica::account(uint32_t leaf, BytesView row_key, const std::optional<RowDigest>& before,
                       const std::optional<RowDigest>& after) {
   if (!digests_.is_off()) digests_.account(leaf, row_key, before, after);
+  if (before.has_value() != after.has_value() && is_of_long_key(row_key) && !digests_.is_off() &&
+      !has_other_digested_row(rows_, row_key))
+    digests_.account_name(row_key.substr(0, row_key.size() - 1 - sizeof(RowId)), after ? 1 : -1);
   scans_.note_change(leaf, row_key, before, after);
 }
 

@@ -35,7 +35,7 @@ int update_name(Rows& rows, BytesView prefix, KeyView key) {
     rows.put(name_place(prefix), Bytes(key.bytes()), false);
   else
     rows.erase(name_place(prefix));
-  return has_rows ? 1 : -1;
+  return 0;
 }
 
 }  // namespace atolldb::crdt

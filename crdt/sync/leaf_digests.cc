@@ -51,6 +51,13 @@ SharedVector<T> zero_for_each_leaf() {
   return zeros;
 }
 
+bool has_digested_row(Rows& rows, BytesView prefix) {
+  bool found = false;
+  rows.walk(prefix, key_end(prefix),
+            [&found](BytesView, BytesView row) { return !(found = holds_live(row) || is_dated(row)); });
+  return found;
+}
+
 }  // namespace
 
 LeafDigests::LeafDigests(PartitionId partition, const Placement& placement)
@@ -95,7 +102,8 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   size_t bytes_seen = 0;
   bool all = true;
   Bytes last = scrub_.at();
-  Bytes named;  // the prefix of the latest long key whose name was found
+  std::vector<Bytes> long_keys;  // The first rows of these keys lie in this step.
+  Bytes named;                   // the prefix of the latest long key whose name was found
   if (!idle_known_ && last.empty()) idle_ = zero_for_each_leaf<uint64_t>();
   const auto show = [&](BytesView key, BytesView bytes) {
     if (out.rows == rows_max || bytes_seen >= bytes_max) return all = false;
@@ -105,9 +113,8 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
     ensure(row.has_value(), "the store holds row keys");
     const uint32_t leaf = placement_.leaf_of(row->place.hash);
     const std::optional<RowDigest> sized = digest_of_row(key, row->name.tag, bytes);
-    const bool begins_long_key = is_of_long_key(key) && !last.starts_with(row->prefix);
-    sizes_.note_scrubbed(row->key.database(),
-                         bytes_of(sized) + (begins_long_key ? name_bytes(row->prefix) : 0));
+    sizes_.note_scrubbed(row->key.database(), bytes_of(sized));
+    if (is_of_long_key(key) && !last.starts_with(row->prefix)) long_keys.emplace_back(row->prefix);
     std::optional<Digest> digest = sized;
     if (is_of_long_key(key) && named != row->prefix) {
       if (const std::optional<Key> name = find_key(rows, row->prefix)) {
@@ -129,6 +136,8 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
     return true;
   };
   rows.walk(next_to_check(), partition_end(partition_), std::cref(show));
+  for (const Bytes& prefix : long_keys)
+    if (has_digested_row(rows, prefix)) sizes_.note_scrubbed(key_in(prefix).database(), name_bytes(prefix));
   scrub_.reach(std::move(last));
   if (all) scrub_.end(leaves());
   out.differing = scrub_.take_differing();

@@ -30,6 +30,7 @@ class CleanupStage : public Stage {
   void start(uint32_t machine, region::Request&& write) {
     ++started;
     world.request(machine, std::move(write), [this](const region::Response* response) {
+      ++answered;
       if (response != nullptr && response->outcome == region::Outcome::done) ++done;
     });
   }
@@ -39,10 +40,12 @@ class CleanupStage : public Stage {
   void leave_space(uint32_t machine, uint64_t bytes) {
     world.disk(machine).capacity_bytes = world.disk(machine).used_bytes() + bytes;
   }
-  // Writes 600 KB a second through each of the `writers`. All keys expire 30 s after the call.
+  // Writes 600 KB a second through each of the `writers`. All keys expire 30 s after the call. Few writes
+  // are in flight, because they have to fit into reserves that are a hundred times smaller than usual.
   void flood(const std::vector<uint32_t>& writers) {
     for (uint64_t ms = 0; ms < 20'000; ms += 50) {
-      for (const uint32_t machine : writers) write_pages(machine, 3, 30'000 - ms, 10'000);
+      for (const uint32_t machine : writers)
+        if (started - answered < 4 * writers.size()) write_pages(machine, 3, 30'000 - ms, 10'000);
       world.run_for(Duration::millis(50));
     }
   }
@@ -58,7 +61,7 @@ class CleanupStage : public Stage {
     for (uint32_t i = 0; i < world.machines(); ++i) set(i, "after", "value");
   }
 
-  size_t started = 0, done = 0;
+  size_t started = 0, answered = 0, done = 0;
 };
 
 // The node runs five times a second, and accepts 1,000 keys in that second.
