@@ -123,7 +123,10 @@ class FenceHistory {
     const Row row = site.row();
     for (const Logged& write : log_) {
       if (!write.sets || !site.replica.clock().covers(write.delta.dots)) continue;
-      bool may_be_gone = false, must_be_gone = false;
+      // A replaced fence may hide the value until the delete that has replaced the fence arrives.
+      bool may_be_gone =
+          find(row.hidden, write.delta.dot()) != nullptr && !site.replica.clock().covers(write.past);
+      bool must_be_gone = false;
       for (const Logged& other : log_) {
         if (&other == &write || write.past.covers(other.delta.dots) || !heard.covers(other.delta.dots))
           continue;
