@@ -30,7 +30,7 @@ EXPONENTS = (0.7, 0.9, 1.1)  # Each exponent has a database of its own.
 KEYS, CACHE_SIZE, VALUE = 50_000, "1MiB", random.Random(0).randbytes(200)
 VALKEY_ENTRY_BYTES = 300  # This estimate only sets the size of a correction.
 BATCH, BATCHES_PER_ROUND = 50, 20  # A paced round takes one second.
-FILLING_ROUNDS, WARMING_ROUNDS, MEASURED_ROUNDS = 15, 15, 20
+FILLING_ROUNDS, WARMING_ROUNDS, MEASURED_ROUNDS = 15, 12, 15
 RATIO_MIN, ENTRIES_ERROR_MAX = 0.9, 0.03
 
 

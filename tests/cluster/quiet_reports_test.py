@@ -15,7 +15,8 @@ class QuietReports(ClusterTest):
         self.cluster = self.enterContext(Cluster(regions="eu,us", nodes=1, partitions=2))
         self.clients = {node: self.enterContext(Client(self.cluster.port(node))) for node in NODES}
         wait_until("the nodes agree on their format",
-                   lambda: all(one["data_format"] == one["data_format_max"] for one in self.cluster.statuses().values()))
+                   lambda: all(one["data_format"] == one["data_format_max"]
+                               for one in self.cluster.statuses().values()))
 
     def run_in(self, node: str, commands: list[str]) -> None:
         for command in ("SELECT 0", *commands):
@@ -35,6 +36,10 @@ class QuietReports(ClusterTest):
         counts = json.loads(self.cluster.run(*command).stdout)
         self.assertEqual(self.cluster.status("eu-1")["conflicts_open"], counts["open"])
         return counts["open"], counts["lost"]
+
+    def wait_for_races(self, count: int) -> None:
+        wait_until("both regions count",
+                   lambda: all(one["races"]["lock"] == count for one in self.cluster.statuses().values()))
 
     def configure(self, *setting: str) -> None:
         self.cluster.run("topology", "database", "0", *setting, "-t", self.cluster.topology)
@@ -58,9 +63,9 @@ class QuietReports(ClusterTest):
     def test_many_keys_race_and_conflict_and_the_reports_still_name_a_lock(self) -> None:
         fills = [f"SET {kind}:{number} NODE NX" for kind in ("ads", "cards", "feeds", "likes") for number in range(20)]
         self.run_apart(["SET cart NODE", *fills])
+        self.wait_for_races(len(fills))  # The next cut would lose the notices that are on their way.
         self.run_apart(["SET payroll NODE NX"])
-        wait_until("both regions count",
-                   lambda: all(one["races"]["lock"] == len(fills) + 1 for one in self.cluster.statuses().values()))
+        self.wait_for_races(len(fills) + 1)
         self.assertIn('"payroll" of database 0', self.cluster.atoll("status"))
         listed = self.cluster.atoll("conflicts")
         self.assertIn(" cart ", listed)
