@@ -273,7 +273,7 @@ struct FieldAndKey : Site {
       const Dot next = dot();
       return note(run(maps::set_with_context(replica, "m", {"f", value}, seen.second, next, hlc())));
     }
-    if (get("k") != "text") note(add("k", 3)), note(hadd("m", "f", 3));
+    if (!get("k").starts_with("text")) note(add("k", 3)), note(hadd("m", "f", 3));
   }
   Contexts contexts() {
     return {strings::siblings(replica, "k")->context, maps::siblings(replica, "m", "f")->context};
@@ -318,7 +318,8 @@ TEST_CASE("map: a field and a string get the same concurrent writes, and hold th
       site.counter = 10 * step;  // stamps follow the counter, and so the order of the steps
       if (random.chance(1, 3)) site.take_all(sites[random.below(3)]);
       if (random.chance(1, 3)) seen.push_back(site.contexts());
-      const Bytes value = random.chance(1, 4) ? "text" : std::to_string(100 * step);
+      // All values differ, because only a field journals a value that equals the winner.
+      const Bytes value = (random.chance(1, 4) ? "text" : "") + std::to_string(100 * step);
       site.write(random.below(7), value, seen[random.below(seen.size())]);
       site.require_alike();
     }
