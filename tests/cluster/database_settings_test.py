@@ -110,6 +110,22 @@ class Settings(DatabaseTest):
         follower.press_enter()
         self.assertEqual(follower.end(), 0, follower.said)
 
+    def test_an_import_leaves_no_part_of_an_evicted_key(self) -> None:
+        self.begin("--cache", "1=256kb", "--cache", "2=1gb")
+        server = self.redis()
+        for database in (1, 2):
+            server.run(("SELECT", database), ("SETRANGE", "bits", 0, os.urandom(17 << 20)))
+            for n in range(0, 4100, 100):
+                items = [os.urandom(300) for _ in range(100 if n < 4000 else 97)]
+                server.run(("SELECT", database), ("SADD", "set", *items), ("RPUSH", "list", *items),
+                           *(("XADD", "stream", "*", "field", item) for item in items))
+        self.imported(server.url)
+        sizes = [("SCARD", "set"), ("LLEN", "list"), ("XLEN", "stream"), ("STRLEN", "bits")]
+        whole = [4097, 4097, 4097, 17 << 20]
+        self.assertEqual(write(self.cluster, [("SELECT", 2), *sizes])[1:], whole)
+        for found, size in zip(write(self.cluster, [("SELECT", 1), *sizes])[1:], whole):
+            self.assertIn(found, (0, size))
+
     def test_an_export_follows_evictions_and_guards_other_databases(self) -> None:
         self.begin("--cache", "1=1mb", "--feed-hours", "1")
         write(self.cluster, entries(1, 900) + entries(2, 200))

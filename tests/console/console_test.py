@@ -126,6 +126,15 @@ class Short(BrowserTest):
             self.assertRegex(slow, "Lagging ?Slow link to us ?Slow receiver eu ?190 ms ?29 s")
             self.assertRegex(older, "Direct ?\u2013 ?0 ms")
 
+    def test_a_cache_shows_its_size_evictions_and_hit_rate(self):
+        with SimulatedNode(REGIONS[:2], 1) as node:
+            node.databases = [{"number": 3, "cache_bytes_max": 20 << 30, "deletes_win": True, "bytes": 19 << 30,
+                               "evicted": 1234, "hits": 3, "misses": 1, "fenced_keys": 7, "fences_dropped": 0}]
+            self.browser.open(node.address + "/console")
+            self.browser.wait_for("Hit rate")
+            self.assertRegex(" ".join(self.browser.texts("td")), "3 Cache 19.*GiB 20.*GiB 1,234 75% 7 0")
+            self.assertFalse(self.browser.overflows())
+
     def test_the_map_of_sixty_nodes_is_readable(self):
         with SimulatedNode(REGIONS[:4], 15) as node:
             node.unheard = {"ap-3"}

@@ -82,6 +82,7 @@ class SimulatedNode(Server):
         self.unheard, self.findings = set(), []
         self.links = {}  # (region, region) -> what differs from a healthy link
         self.changes = {}  # node -> what differs from a healthy report
+        self.databases = []
         self.fails = False
         self.began = time.monotonic() - 1000
 
@@ -116,6 +117,7 @@ class SimulatedNode(Server):
     def cluster(self):
         return {"cluster": "simulated", "node": self.regions[0] + "-1", "partitions": 256, "complete": True,
                 "findings": [{"details": [], "advice": "", **finding} for finding in self.findings],
+                "databases": self.databases,
                 "regions": [{"name": name, "n": 3, "r": 2, "w": 2} for name in self.regions],
                 "nodes": [self.node(region, number + 1) for region in self.regions for number in range(self.nodes)]}
 

@@ -162,7 +162,7 @@ class CommandLine(unittest.TestCase):
         self.assertIn('did you mean "topology"?', err)
         status, _, err = atoll("topology", "chek")
         self.assertEqual(status, 2)
-        self.assertIn('atoll topology: found "chek", expected one of check, show, feed, plan, apply, home, keygen, init; did you mean "check"?', err)
+        self.assertIn('atoll topology: found "chek", expected one of check, show, feed, database, plan, apply, home, keygen, init; did you mean "check"?', err)
 
     def test_what_is_missing_is_named(self):
         status, out, err = atoll("topology", "keygen")

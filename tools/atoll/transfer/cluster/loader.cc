@@ -7,6 +7,7 @@
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/rows/list_ids.h"
+#include "crdt/types/streams/stream_items.h"
 #include "region/request/request_backup.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/transfer/files/line.h"
@@ -47,6 +48,22 @@ uint64_t number_items(crdt::Piece& piece, uint64_t before) {
     item.name.assign(id.data(), id.size());
   }
   return before;
+}
+
+// Counts the items that add to the collection's size, and cannot expire by themselves.
+uint64_t count_lasting_items(const crdt::Piece& piece) {
+  return static_cast<uint64_t>(std::ranges::count_if(piece.items, [&piece](const crdt::PieceItem& item) {
+    if (piece.kind != crdt::Piece::Kind::stream) return item.until_ms == 0;
+    crdt::RowId row{};
+    return item.name.copy(row.data(), row.size()) == row.size() && crdt::streams::is_entry(row);
+  }));
+}
+
+region::Op size_operation(crdt::Piece::Kind kind) {
+  if (kind == crdt::Piece::Kind::set) return region::Op::scard;
+  if (kind == crdt::Piece::Kind::map) return region::Op::hlen;
+  if (kind == crdt::Piece::Kind::zset) return region::Op::zcard;
+  return kind == crdt::Piece::Kind::list ? region::Op::llen : region::Op::xlen;
 }
 
 Fate fate_of(PutBackResult result) {
@@ -91,6 +108,34 @@ Status Loader::put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_ite
   return sent;
 }
 
+bool Loader::is_cached(const Job& job) const {
+  return cluster_.topology().cache_bytes_max(job.put.piece.key.database()) > 0;
+}
+
+Status Loader::end_key() {
+  if (!held_.items.empty()) return put_held(true);
+  if (!last_ || last_->items_before == 0 || last_->put.piece.kind == crdt::Piece::Kind::extents ||
+      !is_cached(*last_))
+    return ok();
+  if (Status ran = calls_.run_until([this] { return last_->is_done; }); !ran) return ran;
+  const JobPointer last = std::exchange(last_, nullptr);
+  return last->counted == Fate::written ? remove_remnant(*last) : ok();
+}
+
+Status Loader::remove_remnant(const Job& last) {
+  const Key& key = last.put.piece.key;
+  const auto ask = [&](region::Op op) {
+    return cluster_.client().call({.op = op, .key = key, .deadline_ms = cluster_.retry_limit_ms()},
+                                  {std::nullopt, cluster_.region().id});
+  };
+  region::Response response = ask(size_operation(last.put.piece.kind));
+  if (response.outcome == region::Outcome::done && std::cmp_less(response.number, last.size_min))
+    response = ask(region::Op::del);
+  if (response.outcome == region::Outcome::done || response.code == Errc::wrong_type) return ok();
+  const Error error = cluster_.failure(response);
+  return {error.code, "the cache may have evicted a part of the key " + key_text(key) + ": " + error.message};
+}
+
 Status Loader::put_held(bool is_last) {
   if (held_.items.empty()) return ok();
   portion_.is_last = is_last;
@@ -107,6 +152,7 @@ Status Loader::put_now(crdt::Piece&& piece, std::vector<crdt::PieceItem> context
               options_.time_ms, std::move(context_items)};
   job->rows = job->put.piece.items.size();
   job->bytes = job->put.piece.key.size();
+  job->size_min = (continues ? last_->size_min : 0) + count_lasting_items(job->put.piece);
   for (const crdt::PieceItem& item : job->put.context_items) job->bytes += value_bytes(item);
   for (crdt::PieceItem& item : job->put.piece.items) {
     if (!options_.trusts_contexts) item.context.clear();
@@ -226,6 +272,9 @@ Status Loader::end_with(Job& job, PutBackResult result, const region::Response& 
 Status Loader::take_failure(const JobPointer& job, const region::Response& response) {
   const Error error = cluster_.failure(response);
   const bool is_unknown = response.outcome == region::Outcome::unknown;
+  // The cache has evicted the staged pieces of a string, so no part of that string is visible.
+  if (is_cached(*job) && error.message.find("lacks the earlier pieces") != std::string::npos)
+    return end(*job, Fate::written);
   if (!is_unknown && concerns_one_key(error.code)) return refuse(*job, error.message);
   if (is_unknown && options_.on_unanswered) options_.on_unanswered(job->put.piece.key);
   const Instant now = monotonic_now();

@@ -55,8 +55,9 @@ class Loader {
   // and never adds them to a list with other items. After an error, the loader must not be used again.
   // `context_items` is crdt::PutBack::context_items, or has a hash of a string in extents as its name.
   Status put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items = {});
-  // Call this after the last piece of each key. Only then does a string in extents become visible.
-  Status end_key() { return put_held(true); }
+  // Call this after the last piece of each key. Only then does a string in extents become visible. If a cache
+  // has evicted the first pieces of a collection, the call deletes the others.
+  Status end_key();
   Status remove(KeyView key);
   // Waits for all requests in flight. This may be called after an error, too, and then waits for the others.
   Status finish();
@@ -71,6 +72,7 @@ class Loader {
     uint32_t sibling_rounds = 0;
     uint64_t numbered = 0;      // The items of the list that the loader has numbered, including this piece's.
     uint64_t items_before = 0;  // in the key's earlier pieces
+    uint64_t size_min = 0;      // After this piece, an intact collection has at least so many items.
     // The pieces so far are equal, and the collection has further items. The key counts as kept, unless a
     // later piece brings those items.
     bool has_further_items = false;
@@ -83,6 +85,8 @@ class Loader {
   using JobPointer = std::shared_ptr<Job>;
 
   crdt::PutBackMode adding_mode(const Job& job) const;
+  bool is_cached(const Job& job) const;
+  Status remove_remnant(const Job& last);
   Status put_held(bool is_last);
   Status put_now(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items);
   Status start(const JobPointer& job);
