@@ -36,15 +36,14 @@ class FenceStage : public Stage {
     expect(found == wanted,
            read + " yields '" + found + "' on " + world.name(machine) + ", not '" + wanted + "'");
   }
-  void converge() {
-    expect(world.run_until([this] { return world.converged(); }, kRepairedWithin),
-           "the regions do not converge");
+  void converge(Duration limit = kRepairedWithin) {
+    expect(world.run_until([this] { return world.converged(); }, limit), "the regions do not converge");
   }
   // These two cut the last region off, and connect it again.
   void cut() { for_links(&World::cut); }
-  void heal() {
+  void heal(Duration limit = kRepairedWithin) {
     for_links(&World::join);
-    converge();
+    converge(limit);
   }
   void await_removal() {
     expect(wait([this] { return total("fenced_keys") == 0 && world.converged(); }, Duration::seconds(60)),
@@ -149,20 +148,25 @@ void fences_of_weak_writes(uint64_t seed) {
   s.expect_everywhere("EXISTS gone", "0");
 }
 
+// The second region is down, so that no removal of a fence can make up for a faulty sync.
 void fences_in_sync(uint64_t seed) {
-  FenceStage s(seed, 2, 1);
+  FenceStage s(seed, 3, 1);
+  s.world.kill(1, false);
   s.cut();
   s.world.run_for(Duration::seconds(12));
   for (int i = 0; i < 2'000; ++i) {
     s.set(0, "busy", Bytes(500, 'v'));
     if (i == 1'000) s.run(0, "DEL k gone\nSET k new");
   }
-  s.run(s.far, "MSET k stale gone stale");
-  s.heal();
+  s.run(2, "MSET k stale gone stale");
+  s.heal(Duration::seconds(15));
+  s.expect_everywhere("EXISTS gone", "0");
+  s.world.start(1);
+  s.converge();
   s.expect_lasting("GET k", "new");
   s.expect_everywhere("EXISTS gone", "0");
   uint64_t syncs = 0;
-  for (const uint32_t machine : {0U, s.far})
+  for (const uint32_t machine : {0U, 2U})
     for (const auto status = s.status(machine); const auto& other : status["regions"])
       syncs += other["backlog_syncs"].get<uint64_t>();
   expect(syncs > 0, "the backlog has not travelled as a sync");

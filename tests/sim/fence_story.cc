@@ -327,7 +327,7 @@ class FenceStory {
       if (!parts || (parts->key.database() != kSessionDatabase && parts->key.database() != kCacheDatabase))
         return;
       uint64_t bytes = crdt::digest_of_row(row_key, parts->name.tag, row).value_or(crdt::RowDigest()).bytes;
-      if (crdt::is_of_long_key(row_key) && long_keys.emplace(parts->prefix).second)
+      if (bytes > 0 && crdt::is_of_long_key(row_key) && long_keys.emplace(parts->prefix).second)
         bytes += crdt::size_in_fingerprint(parts->key.bytes());
       stored[parts->key.database()] += bytes;
       if (parts->key.database() == kCacheDatabase) cached[parts->place.partition] += bytes;
