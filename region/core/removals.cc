@@ -32,6 +32,8 @@ constexpr uint64_t kFollowsAfterMs = 60'000;
 constexpr uint64_t kTurnMs = 2'000;
 constexpr int64_t kRestsOfTurn = 4;
 
+bool waits_for_no_region() { return canary("removal_waits_for_nobody"); }
+
 // Returns how many periods have passed since `last`, up to a bound, and sets `last` to `now`.
 size_t take_periods(Instant& last, Instant now, Duration period) {
   constexpr int64_t kPeriodsMax = 64;
@@ -155,7 +157,7 @@ bool Removals::hurry_marked_layers(Partition& partition, uint64_t now_ms) {
 
 // Returns the time up to which all other regions' updates have arrived. Asks lagging regions for watermarks.
 uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_ms, bool may_ask) {
-  if (canary("removal_waits_for_nobody")) return now_ms;
+  if (waits_for_no_region()) return now_ms;
   uint64_t out = now_ms;
   for (const topology::Region& region : node_.topology.regions) {
     const bool is_gone = node_.revision.step_of(region.id) == topology::RegionStep::gone;
@@ -247,7 +249,8 @@ size_t Removals::step(Partition& partition, uint64_t now_ms, size_t work_max) {
   uint64_t up_to = now_ms - std::min(now_ms, coordinator == nullptr ? kFollowsAfterMs : turn * kTurnMs);
   if (first_ms > up_to) return 0;
   Progress& progress = progress_[partition.id];
-  const bool is_first = turn == 0 || has_full_replica(node_, partition.id) || canary("every_region_removes");
+  const bool is_first = turn == 0 || has_full_replica(node_, partition.id) || waits_for_no_region() ||
+                        canary("every_region_removes");
   const bool removes =
       coordinator != nullptr && (is_first || first_ms <= std::max<uint64_t>(progress.taken_over_ms, 1));
   if (removes)

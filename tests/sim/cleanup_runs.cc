@@ -78,12 +78,18 @@ void removal_in_late_loop(uint64_t seed) {
   expect(s.world.rows_stored(0) < 8'000, "expired keys pile up");
 }
 
-// The first region needs longer for these keys than the other regions wait for a single key.
+// The first region is slow, and needs longer for these keys than the other regions wait for a single key.
 void burst_is_removed_once(uint64_t seed) {
   CleanupStage s(seed, 3, 1);
   for (uint64_t ms = 0; ms < 1'000; ms += 10) {
     s.write_pages(1, 100, 5'000 - ms, 10);
     s.world.run_for(Duration::millis(10));
+  }
+  for (int turn = 0; turn < 600; ++turn) {
+    s.world.pause(0);
+    s.world.run_for(Duration::millis(20));
+    s.world.resume(0);
+    s.world.run_for(Duration::millis(5));
   }
   expect(s.wait([&s] { return s.world.rows_stored(1) == 0 && s.world.converged(); }), "expired keys stay");
   expect(s.total("expired") == s.done, "several regions have removed the same key");
