@@ -347,7 +347,7 @@ class Replica {
   void merge_section(const Delta& delta, const SectionView& section);
   void store(const At& at, HeldRow& held, bool caller_indexes_members = false);
   void keep_name(BytesView prefix, KeyView key = {}) {
-    if (is_of_long_key(prefix) && !is_copy_) digests_.account_name(prefix, update_name(rows_, prefix, key));
+    if (is_of_long_key(prefix) && !is_copy_) update_name(rows_, prefix, key);
   }
   bool repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
                    const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted);

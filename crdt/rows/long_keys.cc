@@ -27,15 +27,14 @@ bool has_lost_name(Rows& rows, BytesView prefix) {
   return !find_key(rows, prefix) && has_any_row(rows, prefix);
 }
 
-int update_name(Rows& rows, BytesView prefix, KeyView key) {
+void update_name(Rows& rows, BytesView prefix, KeyView key) {
   const bool has_rows = has_any_row(rows, prefix);
-  if (has_rows && !is_long(key)) return 0;
-  if (has_rows == find_key(rows, prefix).has_value()) return 0;
+  if (has_rows && !is_long(key)) return;
+  if (has_rows == find_key(rows, prefix).has_value()) return;
   if (has_rows)
     rows.put(name_place(prefix), Bytes(key.bytes()), false);
   else
     rows.erase(name_place(prefix));
-  return 0;
 }
 
 }  // namespace atolldb::crdt

@@ -22,8 +22,7 @@ bool has_lost_name(Rows& rows, BytesView prefix);
 
 // Writes or erases the name entry of a long key whose rows have changed. A caller that has added no row need
 // not know the key, and may pass any short `key`.
-// Returns the change in the number of entries: 1, 0 or -1.
-int update_name(Rows& rows, BytesView prefix, KeyView key = {});
+void update_name(Rows& rows, BytesView prefix, KeyView key = {});
 
 // Returns the digest that a check counts for a row whose key has lost its name. The row's leaf then differs
 // from its stored digest, and is repaired like a leaf with a missing row.

@@ -1,6 +1,7 @@
 #pragma once
 // Counts the bytes of each database in one replica (rule 106 of docs/internals/replication/caches.md). The
-// count covers what the digests cover, and the names of long keys. LeafDigests owns this object.
+// count covers what the digests cover, and the names of long keys. Reply records do not count, because they
+// cannot be evicted. LeafDigests owns this object.
 //
 // The scrub keeps a second count of the rows that it has passed, which replaces the first count at its end.
 

@@ -113,7 +113,7 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
     ensure(row.has_value(), "the store holds row keys");
     const uint32_t leaf = placement_.leaf_of(row->place.hash);
     const std::optional<RowDigest> sized = digest_of_row(key, row->name.tag, bytes);
-    sizes_.note_scrubbed(row->key.database(), bytes_of(sized));
+    if (!is_reply_record(row->key)) sizes_.note_scrubbed(row->key.database(), bytes_of(sized));
     if (is_of_long_key(key) && !last.starts_with(row->prefix)) long_keys.emplace_back(row->prefix);
     std::optional<Digest> digest = sized;
     if (is_of_long_key(key) && named != row->prefix) {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "crdt/base/placement.h"
+#include "crdt/base/reply_records.h"
 #include "crdt/base/result.h"
 #include "crdt/deltas/difference.h"
 #include "crdt/encoding/leaf_check.h"
@@ -107,8 +108,9 @@ class LeafDigests {
     return static_cast<int64_t>(size_in_fingerprint(key_in(prefix).bytes()));
   }
   void resize(BytesView row_key, int64_t bytes) {
-    if (bytes != 0)
-      sizes_.change(key_in(row_key).database(), bytes, !scrub_.at().empty() && row_key <= scrub_.at());
+    if (bytes == 0) return;
+    if (const KeyView key = key_in(row_key); !is_reply_record(key))
+      sizes_.change(key.database(), bytes, !scrub_.at().empty() && row_key <= scrub_.at());
   }
 
   PartitionId partition_;

@@ -18,6 +18,7 @@ constexpr Duration kSurveyFencesEvery = Duration::millis(250), kFenceRoundEvery 
 constexpr uint64_t kFenceAgeMinS = 2, kFenceTurnS = 15;
 // A horizon normally passes a fence within this time. Followers look for outdated entries only afterwards.
 constexpr uint64_t kFenceOverdueS = 30;
+constexpr uint64_t kFencePercentMax = 50, kYoungFencePercentMax = 400;  // of a cache's share
 constexpr uint64_t kFenceBytesOfFullDisk = 1U << 20;  // Fewer fences would free no useful space.
 }  // namespace
 
@@ -29,18 +30,30 @@ Coordinator* FenceRemovals::remover_of(Partition& partition) const {
              : nullptr;
 }
 
-uint64_t FenceRemovals::due_until_s(bool removes) const {
-  const uint64_t now_s = node_.data_time_ms() / 1'000,
-                 turn = raw(topology::position_in_file(node_.topology, node_.region));
-  return now_s - std::min(now_s, removes ? kFenceAgeMinS + turn * kFenceTurnS : kFenceOverdueS);
+// A fence from a wrong clock does not wait for its time.
+bool FenceRemovals::has_age(uint32_t at_s, uint64_t age_s) const {
+  const uint64_t now_s = node_.data_time_ms() / 1'000;
+  return at_s + age_s <= now_s || at_s > now_s + kFenceOverdueS;
 }
 
+bool FenceRemovals::is_due(Scope scope, uint32_t at_s, bool removes) const {
+  if (!removes) return has_age(at_s, kFenceOverdueS);
+  const uint64_t turn = raw(topology::position_in_file(node_.topology, node_.region));
+  return has_age(at_s, kFenceAgeMinS + turn * kFenceTurnS) || exceeds(scope, kFencePercentMax);
+}
+
+bool FenceRemovals::exceeds(Scope scope, uint64_t percent_of_share) const {
+  const uint64_t share = node_.topology.cache_share(scope.second);
+  return share > 0 && held_.fences.tally(scope.first, scope.second).bytes > share / 100 * percent_of_share;
+}
+
+// A flush replaces a whole cache by fences. While all nodes are up, a horizon gets time to pass those fences.
 bool FenceRemovals::must_make_room(Scope scope, uint32_t at_s) const {
-  const auto& [partition, database] = scope;
-  const uint64_t share = node_.topology.cache_share(database);
-  if (share > 0 && held_.fences.tally(partition, database).bytes > share / 2)
-    return !canary("fences_fill_cache");
-  return bytes_ > kFenceBytesOfFullDisk && at_s <= due_until_s(false) && has_full_replica(node_, partition);
+  const bool is_overdue = has_age(at_s, kFenceOverdueS);
+  if (exceeds(scope, kFencePercentMax) && !canary("fences_fill_cache"))
+    return is_overdue || exceeds(scope, kYoungFencePercentMax) ||
+           std::ranges::any_of(node_.peers.all(), [](const auto& peer) { return !peer.second.up; });
+  return bytes_ > kFenceBytesOfFullDisk && is_overdue && has_full_replica(node_, scope.first);
 }
 
 void FenceRemovals::begin_passes() {
@@ -54,7 +67,7 @@ void FenceRemovals::begin_passes() {
     if (now < schedule.next || !partitions_.contains(scope.first)) continue;
     Coordinator* remover = tally.keys > 0 ? remover_of(*partitions_.at(scope.first)) : nullptr;
     const bool is_urgent = remover != nullptr && must_make_room(scope, tally.first_s);
-    if (tally.keys > 0 && tally.first_s > due_until_s(remover != nullptr) && !is_urgent) continue;
+    if (tally.keys > 0 && !is_due(scope, tally.first_s, remover != nullptr) && !is_urgent) continue;
     schedule.next = now + kFenceRoundEvery;
     const bool has_horizon = remover != nullptr && remover->term().horizon_at >= schedule.began &&
                              !remover->term().horizon.empty();
@@ -73,7 +86,7 @@ bool FenceRemovals::continue_pass(Scope scope, Bytes& cursor, size_t& keys_left)
   const std::vector<FenceIndex::Entry> entries = held_.fences.read(scope, cursor, wanted);
   for (const FenceIndex::Entry& entry : entries) {
     const bool is_forced = remover != nullptr && must_make_room(scope, entry.at_s);
-    if (!is_forced && entry.at_s > due_until_s(remover != nullptr)) return false;
+    if (!is_forced && !is_due(scope, entry.at_s, remover != nullptr)) return false;
     if (!node_.store.has_reserve() || (remover != nullptr && !remover->term().has_few_uncommitted(2)))
       return false;
     keys_left -= std::min<size_t>(keys_left, 1);

@@ -29,7 +29,9 @@ class FenceRemovals {
   };
 
   Coordinator* remover_of(Partition& partition) const;
-  uint64_t due_until_s(bool removes) const;
+  bool has_age(uint32_t at_s, uint64_t age_s) const;
+  bool is_due(Scope scope, uint32_t at_s, bool removes) const;
+  bool exceeds(Scope scope, uint64_t percent_of_share) const;
   bool must_make_room(Scope scope, uint32_t at_s) const;
   void begin_passes();
   bool continue_pass(Scope scope, Bytes& cursor, size_t& keys_left);

@@ -97,6 +97,8 @@ using ToRight = Flag<2, Op::lmove>;
 using WholeList = Flag<4, Op::lpush, Op::rpush, Op::linsert, Op::lmove>;
 // The key has been renamed, so the pushes that follow replace nothing.
 using OfRenamedKey = Flag<0x200, Op::del>;
+// The same command goes on to write the key, so the delete leaves no fence (rule 107).
+using BeforeRewrite = Flag<0x400, Op::del>;
 
 // -- Resolutions of conflicts (request_resolve.h)
 

@@ -17,7 +17,7 @@ struct SampledKey {
   Bytes prefix;
   uint64_t hash = 0, written_ms = 0, until_ms = 0, bytes = 0;
   size_t rows = 0;
-  bool may_hold_data = false;
+  bool may_hold_data = false, may_have_values = false;
 
   void add(const crdt::RowName& name, BytesView row_key, BytesView stored) {
     Bytes buffer;
@@ -32,7 +32,8 @@ struct SampledKey {
       return;
     }
     const crdt::Row row = crdt::decode_stored(name, stored);
-    may_hold_data = may_hold_data || !row.live.empty() || !row.hidden.empty();
+    may_hold_data = may_hold_data || !row.live.empty() || !row.hidden.empty() || !row.timers.empty();
+    may_have_values = may_have_values || !row.live.empty();
     for (const crdt::Live& l : row.live) {
       written_ms = std::max(written_ms, l.hlc.wall_ms());
       until_ms = std::max(until_ms, l.until_ms);
@@ -42,7 +43,7 @@ struct SampledKey {
 
   // The key has more rows than a sample reads.
   void extrapolate(const crdt::Replica& data, crdt::RowTag tag) {
-    may_hold_data = true;
+    may_hold_data = may_have_values = true;
     until_ms = crdt::kNever;
     const uint64_t items = data.counts().stored_count(crdt::tag_begin(prefix, tag)).value_or(0);
     bytes = std::max(bytes, bytes / kSampledRowsOfKey * items);
@@ -101,8 +102,8 @@ std::vector<EvictionSample::Candidate> EvictionSample::take(const Term& term, ui
       used_ms = now_ms - std::min(now_ms, usual_age_ms_ * (key.hash % 256) / 224);
     else
       oldest_ms = std::min(oldest_ms, used_ms);
-    out.push_back(
-        {std::move(key.prefix), key.until_ms <= now_ms || key.bytes > share ? 0 : used_ms, key.bytes});
+    const bool goes_first = !key.may_have_values || key.until_ms <= now_ms || key.bytes > share;
+    out.push_back({std::move(key.prefix), goes_first ? 0 : used_ms, key.bytes});
   }
   if (oldest_ms < now_ms) usual_age_ms_ = now_ms - oldest_ms;
   std::ranges::stable_sort(out, {}, &Candidate::used_ms);

@@ -38,6 +38,23 @@ Eviction evict_value(crdt::Replica& data, const Key& key, const Dot& dot, crdt::
   return {std::move(removal->delta), true};
 }
 
+// An emptied collection keeps its timers. They go as in a delete, which spares those that await a value.
+std::optional<crdt::Delta> evict_timers(crdt::Replica& data, const Key& key, const Dot& dot,
+                                        crdt::Hlc stamp) {
+  const crdt::KeyState state(data, key, crdt::KeyState::to_read);
+  if (!state.altered() || state.holds_any_value()) return std::nullopt;
+  const std::vector<crdt::Timer> timers = state.stored_string().timers;
+  crdt::Mutation removal{.delta = state.remove_value(dot)};
+  if (!state.clear_items(dot, removal.update(), kEvictedRowsMax)) return std::nullopt;
+  crdt::sort_parts(removal.update().parts);
+  give_deadline(data, {.op = Op::del, .key = key}, stamp, removal);
+  const crdt::Part& string = *crdt::find_part(removal.update(), crdt::string_row());
+  const auto stays = [&string](const crdt::Timer& timer) {
+    return crdt::find(string.live, timer.dot) != nullptr || crdt::find(string.timers, timer.dot) != nullptr;
+  };
+  return std::ranges::all_of(timers, stays) ? std::nullopt : std::move(removal.delta);
+}
+
 std::optional<crdt::Delta> evict_records(const crdt::Replica& data, KeyView name, const Dot& dot) {
   const crdt::KeyRows key(data, name);
   crdt::Delta delta = key.begin_delta(dot);
@@ -52,10 +69,11 @@ std::optional<crdt::Delta> evict_records(const crdt::Replica& data, KeyView name
   return delta;
 }
 
-// Returns the key's next update. The value goes first, then the retired extents, and then the journal.
+// Returns the key's next update. The value goes first, and then the timers, retired extents and journal.
 Eviction next_eviction(crdt::Replica& data, const Key& key, const Dot& dot, crdt::Hlc stamp,
                        bool may_delete) {
   Eviction out = may_delete ? evict_value(data, key, dot, stamp) : Eviction();
+  if (!out.delta) out.delta = evict_timers(data, key, dot, stamp);
   if (!out.delta) out.delta = crdt::collect_layers(data, key, dot, {crdt::DotSet(), true}).delta;
   if (!out.delta) out.delta = evict_records(data, key, dot);
   return out;

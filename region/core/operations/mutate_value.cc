@@ -11,6 +11,7 @@
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/mutate_conflicts.h"
+#include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/origin.h"
 #include "region/core/replica/partition.h"
@@ -64,15 +65,19 @@ Result<crdt::Mutation> call_write_handler(crdt::Replica& data, const Request& re
 
 // Returns whether the write is a delete that has to win against concurrent strings (rule 107). A DEL of an
 // absent key counts, because another region may be filling the key.
-bool needs_fence(const crdt::Replica& data, const Request& request, const crdt::Mutation& mutation) {
+bool needs_fence(const crdt::Replica& data, const Request& request, crdt::Hlc stamp,
+                 const crdt::Mutation& mutation) {
   if (((data.origin().fenced_databases >> request.key.database()) & 1) == 0 || is_own(request.key))
     return false;
   if (request.op == Op::del) {
-    if (arg::OfRenamedKey::of(request)) return mutation.delta.has_value();
-    return !arg::SparesExpired::of(request) && std::ranges::none_of(kCountsOfTypes, [&](const auto& one) {
-      return arg::OnlyTypeOf::of(request) == one.first;
-    });
+    if (arg::BeforeRewrite::of(request)) return false;
+    if (arg::SparesExpired::of(request)) return mutation.delta.has_value();
+    return std::ranges::none_of(kCountsOfTypes,
+                                [&](const auto& one) { return arg::OnlyTypeOf::of(request) == one.first; });
   }
+  if (request.op == Op::set)
+    return mutation.delta && request.condition != Condition::absent && request.expiry.gives_deadline() &&
+           expiry_time_of(request.expiry, stamp, data.lead()) <= stamp.wall_ms();
   const bool may_delete = request.op == Op::getdel || request.op == Op::getex || request.op == Op::expire;
   return may_delete && mutation.delta && mutation.delta->parts.front().name == crdt::header_row();
 }
@@ -86,7 +91,7 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
     name_key_in(error.message, request.key.bytes());
     mutation = std::move(error);
   }
-  if (mutation && needs_fence(data, request, *mutation))
+  if (mutation && needs_fence(data, request, stamp, *mutation))
     crdt::ask_for_fence(data, request.key, dot, *mutation);
   return mutation;
 }

@@ -32,6 +32,15 @@ FenceIndex::Scope fence_scope_in(BytesView name) {
 uint32_t fence_time_in(BytesView name) {
   return static_cast<uint32_t>(read_big_endian(name.substr(kFenceTimeAt, 4)));
 }
+
+Bytes fenced_prefix_in(BytesView name) { return Bytes(name.substr(1, 2)).append(name.substr(kFenceKeyAt)); }
+
+size_t fenced_key_bytes(BytesView name) {
+  const Bytes row_key = crdt::row_key(fenced_prefix_in(name), crdt::string_row());
+  const std::optional<crdt::RowKeyParts> parts = crdt::parse_row_key(row_key);
+  return name.size() + kFenceRowBytes +
+         (parts && crdt::is_of_long_key(row_key) ? crdt::size_in_fingerprint(parts->key.bytes()) : 0);
+}
 }  // namespace
 
 void FenceIndex::note(BytesView prefix, uint32_t before_s, uint32_t after_s) {
@@ -42,7 +51,7 @@ void FenceIndex::note(BytesView prefix, uint32_t before_s, uint32_t after_s) {
 void FenceIndex::count(BytesView name) {
   Tally& tally = scopes_[fence_scope_in(name)];
   ++tally.keys;
-  tally.bytes += name.size() + kFenceRowBytes;
+  tally.bytes += fenced_key_bytes(name);
   tally.first_s = std::min(tally.first_s, fence_time_in(name));
 }
 
@@ -53,7 +62,7 @@ void FenceIndex::write_noted(storage::Batch& batch) {
     Tally& tally = scopes_[fence_scope_in(name)];
     if (!is_wanted) {
       tally.keys -= std::min<uint64_t>(tally.keys, 1);
-      tally.bytes -= std::min<uint64_t>(tally.bytes, name.size() + kFenceRowBytes);
+      tally.bytes -= std::min<uint64_t>(tally.bytes, fenced_key_bytes(name));
     } else if (tally.keys == 0 || store_.get_meta(name, unused) != storage::Found::yes) {
       count(name);
       ++added_;
@@ -84,7 +93,7 @@ std::vector<FenceIndex::Entry> FenceIndex::read(Scope scope, BytesView after, si
   const bool is_intact =
       store_.walk_meta(begin, fences_begin(partition, database + 1U), [&](BytesView name, BytesView) {
         if (name.size() <= kFenceKeyAt) return true;
-        Bytes prefix = Bytes(name.substr(1, 2)).append(name.substr(kFenceKeyAt));
+        Bytes prefix = fenced_prefix_in(name);
         if (crdt::parse_row_key(crdt::row_key(prefix, crdt::string_row())))
           entries.push_back({Bytes(name), std::move(prefix), fence_time_in(name)});
         return entries.size() < entries_max;

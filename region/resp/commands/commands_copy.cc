@@ -152,7 +152,8 @@ Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
         }
       }
       if (std::exchange(must_delete, false))
-        if (const Response gone = co_await c.ask(write_of_copy(how, request_on(Op::del, destination)));
+        if (const Response gone =
+                co_await c.ask(write_of_copy(how, before_rewrite(request_on(Op::del, destination))));
             c.failed(gone))
           co_return;
       if (page.values.empty()) continue;

@@ -90,7 +90,7 @@ Failure payload_fault(BytesView key, const Error& error) {
 void frame_writes(std::deque<Request>& writes, bool replaces, const region::Expiry& expiry) {
   const bool is_string = writes.front().op == Op::set;
   // Even an absent key is deleted, because the pushes after a delete write a whole list (rule 68).
-  if (!is_string) writes.push_front({.op = Op::del});
+  if (!is_string) writes.push_front(before_rewrite({.op = Op::del}));
   if (!replaces)
     for (Request& write : writes) write = sparing_expired(std::move(write));
   if (expiry.ms == 0) return;

@@ -224,6 +224,7 @@ Routine sort_elements(Conversation& c, const Node& node) {
   }
   const BytesView destination = *options.destination;
   Request deletion = request_of(Op::del, destination);
+  region::arg::BeforeRewrite::set(deletion, !result.empty());
   region::arg::SparesExpired::set(deletion, destination == c.words[1]);
   Response written = co_await c.ask(std::move(deletion));
   while (!result.empty() && written.outcome == region::Outcome::done)

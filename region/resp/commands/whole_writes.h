@@ -16,4 +16,9 @@ inline region::Request sparing_expired(region::Request write) {
   return write;
 }
 
+inline region::Request before_rewrite(region::Request deletion) {
+  region::arg::BeforeRewrite::set(deletion, true);
+  return deletion;
+}
+
 }  // namespace atolldb::resp
