@@ -66,8 +66,8 @@ class LeafDigests {
     scrub_.change(leaf, row_key, before, after);
     resize(row_key, bytes_of(after) - bytes_of(before));
   }
-  // Records that a long key has gained (1) or lost (-1) its name entry.
-  void account_name(BytesView prefix, int entries) { resize(prefix, entries * name_bytes(prefix)); }
+  // Records that a long key has gained its first row with a digest (1), or lost its last (-1).
+  void account_name(BytesView prefix, int sign) { resize(prefix, sign * name_bytes(prefix)); }
   const DatabaseSizes& sizes() const { return sizes_; }
   void restore_sizes(const std::vector<uint64_t>& image) { sizes_.restore(image, root_ == Digest()); }
   void set_leaf(uint32_t leaf, const Digest& digest);

@@ -326,6 +326,7 @@ class FenceStory {
       const auto parts = crdt::parse_row_key(row_key);
       if (!parts || (parts->key.database() != kSessionDatabase && parts->key.database() != kCacheDatabase))
         return;
+      if (is_reply_record(parts->key)) return;
       uint64_t bytes = crdt::digest_of_row(row_key, parts->name.tag, row).value_or(crdt::RowDigest()).bytes;
       if (bytes > 0 && crdt::is_of_long_key(row_key) && long_keys.emplace(parts->prefix).second)
         bytes += crdt::size_in_fingerprint(parts->key.bytes());
@@ -338,7 +339,7 @@ class FenceStory {
     const auto has = [&](uint64_t count) { return world_.name(machine) + " has " + std::to_string(count); };
     if (status.at("evicted") > 0) world_.probes().hit(Probe::key_evicted);
     expect(status.at("fences_dropped") == 0, world_.name(machine) + " has dropped fences without need");
-    // A fence waits for all regions, and for its own time.
+    // A fence waits for all regions, and a clock that was ahead can add half a minute.
     if (has_right_clocks(plan_) && !faults_.awaits_lost_region())
       expect(fenced == 0 && status.at("fenced_keys") == 0,
              has(fenced) + " keys with fences, and reports " + status.at("fenced_keys").dump());
