@@ -110,6 +110,21 @@ class Settings(DatabaseTest):
         follower.press_enter()
         self.assertEqual(follower.end(), 0, follower.said)
 
+    def test_an_import_guards_other_databases_and_stops_when_the_caches_change(self) -> None:
+        self.begin("--cache", "1=1gb")
+        server = self.redis()
+        server.run(*entries(1, 2000), *entries(2, 300))
+        follower = self.follow(server.url)
+        follower.catch_up()
+        self.topology("database", "3", "--cache", "1gb")
+        self.assertEqual(follower.end(), 1)
+        self.assertIn("has become a cache", follower.said)
+        follower = self.follow(server.url, "--yes")
+        follower.catch_up()
+        server.run(("SELECT", 2), ("DEL", *(f"page:{n}" for n in range(290))))
+        self.assertEqual(follower.end(), 1)
+        self.assertEqual(write(self.cluster, [("SELECT", 2), ("DBSIZE",)])[1], 300)
+
     def test_an_import_leaves_no_part_of_an_evicted_key(self) -> None:
         self.begin("--cache", "1=256kb", "--cache", "2=1gb")
         server = self.redis()

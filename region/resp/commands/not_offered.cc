@@ -33,8 +33,7 @@ constexpr NotOffered kNotOffered[] = {
     {"memory|doctor memory|malloc-stats memory|purge memory|stats ",
      "memory statistics are at /metrics on the HTTP port"},
     {"module|load module|loadex module|unload ", "modules are not implemented"},
-    {"object|freq object|idletime object|refcount ",
-     "Atoll never evicts keys, so it keeps no access statistics"},
+    {"object|freq object|idletime object|refcount ", "Atoll keeps no exact access statistics"},
     {"script|debug ", "a node cannot pause for a debugger; debug the script on a redis-server"},
 };
 

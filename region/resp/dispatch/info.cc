@@ -207,7 +207,7 @@ std::string info_text(const Node& node, const region::Response& response, const 
     out.line("total_net_output_bytes", figures.output_bytes);
     out.line("rejected_connections", figures.refused_connections);
     out.line("expired_keys", number(status, "expired"));
-    out.line("evicted_keys", number(selected, "evicted"));
+    out.line("evicted_keys", number(limit > 0 ? selected : status, "evicted"));
     const Lookups lookups =
         limit > 0 ? node.statistics->lookups->at(database) : all_lookups(*node.statistics);
     out.line("keyspace_hits", lookups.hits);

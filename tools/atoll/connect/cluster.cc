@@ -183,6 +183,15 @@ Status Cluster::check_alive() const {
           " that this command knew have left the cluster; run the command again with the current topology"};
 }
 
+Status Cluster::check_same_caches() const {
+  const std::lock_guard lock(latest_->mutex);
+  const std::optional<topology::Revision>& now = latest_->revision;
+  if (!now || now->file.cache_databases() == topology_.cache_databases()) return ok();
+  return {Errc::refused,
+          "a database has become a cache, or has ceased to be one, since this command began; run the command "
+          "again"};
+}
+
 // Probes every coordinator with a dump of an invalid database. A version with backups rejects the probe
 // without reading anything, and an older version reports an unknown operation.
 Status Cluster::check_versions() const {

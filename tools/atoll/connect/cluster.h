@@ -41,6 +41,8 @@ class Cluster : public KnownCluster {
   // Fails if retries are futile, because the cluster refuses the key, or has moved out of the client's reach.
   // A loop may call this at any rate: the nodes are asked at most every two seconds.
   Status check_alive() const;
+  // Fails if check_alive() has learnt that a database has become a cache, or has ceased to be one.
+  Status check_same_caches() const;
 
   // Fails with the names of the region's coordinators that are too old for backups.
   Status check_versions() const;

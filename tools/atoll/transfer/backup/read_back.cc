@@ -252,7 +252,7 @@ Status ReadBack::judge(const Check& check) {
   bytes_ -= check.bytes;
   const uint64_t expired_by_ms = expiry_horizon_ms();
   if (check.fails_duty(expired_by_ms)) {
-    if (!check.exists && cluster_.topology().cache_bytes_max(check.key.database()) > 0) {
+    if (!check.exists && evictions_.ask(check.key.database())) {
       ++counts_.evicted;
       return ok();
     }

@@ -15,6 +15,7 @@
 #include "region/request/request_backup.h"
 #include "tools/atoll/connect/calls.h"
 #include "tools/atoll/connect/cluster.h"
+#include "tools/atoll/transfer/cluster/eviction_check.h"
 #include "tools/atoll/transfer/files/file.h"
 #include "tools/atoll/transfer/files/line.h"
 
@@ -78,6 +79,7 @@ class ReadBack {
   Status judge(const Check& check);
 
   const Cluster& cluster_;
+  EvictionCheck evictions_{cluster_};
   const Selection selection_;
   const std::vector<Key> routing_keys_;
   Calls calls_;

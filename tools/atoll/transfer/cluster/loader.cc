@@ -129,8 +129,10 @@ Status Loader::remove_remnant(const Job& last) {
                                   {std::nullopt, cluster_.region().id});
   };
   region::Response response = ask(size_operation(last.put.piece.kind));
-  if (response.outcome == region::Outcome::done && std::cmp_less(response.number, last.size_min))
+  if (response.outcome == region::Outcome::done && std::cmp_less(response.number, last.size_min)) {
+    warn(last, "has lost items while it was loaded into a cache, so the rest of it is deleted");
     response = ask(region::Op::del);
+  }
   if (response.outcome == region::Outcome::done || response.code == Errc::wrong_type) return ok();
   const Error error = cluster_.failure(response);
   return {error.code, "the cache may have evicted a part of the key " + key_text(key) + ": " + error.message};

@@ -8,6 +8,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "tools/atoll/transfer/cluster/eviction_check.h"
 #include "tools/atoll/transfer/cluster/load_steps.h"
 #include "tools/atoll/transfer/mirror/doubts.h"
 #include "tools/atoll/transfer/mirror/named_keys.h"
@@ -34,6 +35,7 @@ class AtollTarget final : public Target {
   bool is_cached(KeyView key) const override {
     return cluster_.topology().cache_bytes_max(key.database()) > 0;
   }
+  bool ask_if_evicting(KeyView key) override { return evictions_.ask(key.database()); }
   const backup::Selection& selection() const override { return selection_; }
 
   Status connect() override {
@@ -45,6 +47,7 @@ class AtollTarget final : public Target {
 
   Result<std::vector<Key>> check() override {
     if (Status alive = named(cluster_.check_alive()); !alive) return alive.error();
+    if (Status same = named(cluster_.check_same_caches()); !same) return same.error();
     const auto keys = doubts_.ask_nodes();
     return std::vector<Key>(keys.begin(), keys.end());
   }
@@ -52,7 +55,7 @@ class AtollTarget final : public Target {
   Result<std::vector<std::string>> confirm() override {
     std::vector<std::string> warnings;
     for (const topology::DatabaseSettings& one : cluster_.topology().databases)
-      if (one.cache_bytes_max > 0 && selection_.database.value_or(one.number) == one.number)
+      if (selection_.database.value_or(one.number) == one.number && evictions_.ask(one.number))
         warnings.push_back("database " + std::to_string(one.number) + " of " + name_ +
                            " is a cache, so the keys that it lacks count as evicted, and not as differences");
     if (!doubts_.empty())
@@ -159,6 +162,7 @@ class AtollTarget final : public Target {
   }
 
   const Cluster& cluster_;
+  backup::EvictionCheck evictions_{cluster_};
   const std::string name_;
   const backup::Arguments& arguments_;
   const backup::Selection& selection_;

@@ -168,14 +168,11 @@ class FollowedCluster final : public Source {
     return keys * parts() / parts_read;
   }
 
-  Result<uint64_t> count_keys(uint64_t enough) override { return count_up_to(enough, true); }
-  Result<uint64_t> count_uncached_keys(uint64_t enough) override { return count_up_to(enough, false); }
-
-  Result<uint64_t> count_up_to(uint64_t enough, bool with_caches) {
+  Result<uint64_t> count_keys(uint64_t enough, uint32_t skipped) override {
     backup::Meter silent("counting", 0, backup::Meter::Shown::no);
     backup::KeyCounter counter;
     const auto dumped = backup::dump(cluster_, selection_, silent, [&](backup::Line&& line) {
-      if (with_caches || !is_cached(line.piece.key)) counter.add(line);
+      if (((skipped >> line.piece.key.database()) & 1) == 0) counter.add(line);
       return counter.keys() < enough ? ok() : Error();
     });
     if (!dumped && counter.keys() < enough) return dumped.error();

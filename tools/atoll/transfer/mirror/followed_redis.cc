@@ -141,11 +141,19 @@ class FollowedRedis final : public Source {
   // Only a scan can count the keys with a prefix.
   bool counts_quickly() const override { return redis_.selection().prefix.empty(); }
 
-  Result<uint64_t> count_keys(uint64_t enough) override {
-    if (counts_quickly()) return redis_.count_keys();
+  Result<uint64_t> count_keys(uint64_t enough, uint32_t skipped) override {
+    const auto counts = [skipped](uint64_t database) {
+      return database >= kDatabases || ((skipped >> database) & 1) == 0;
+    };
     uint64_t keys = 0;
-    const Status scanned = redis_.scan([&](uint64_t, Names names) {
-      keys += names.size();
+    if (counts_quickly()) {
+      const auto keyspace = redis_.ask_keyspace();
+      if (!keyspace) return keyspace.error();
+      for (const auto& [database, found] : *keyspace) keys += counts(database) ? found.keys : 0;
+      return keys;
+    }
+    const Status scanned = redis_.scan([&](uint64_t database, Names names) {
+      keys += counts(database) ? names.size() : 0;
       return keys < enough ? ok() : Error();
     });
     if (!scanned && keys < enough) return scanned.error();

@@ -9,6 +9,13 @@ uint64_t excess(uint64_t a, uint64_t b) { return a - std::min(a, b); }
 
 }  // namespace
 
+uint32_t LossGuard::uncovered_databases() const {
+  uint32_t mask = 0;
+  for (uint8_t database = 0; database < kDatabases; ++database)
+    mask |= covers({BytesView(), database}) ? 0 : 1U << database;
+  return mask;
+}
+
 Result<Overlap> LossGuard::find_overlap(const History& history) {
   Overlap overlap;
   const auto add = [&](const Key& key, uint64_t held, uint64_t original) {
@@ -95,7 +102,7 @@ Status LossGuard::judge(const Overlap& overlap, const History& history) {
   if (!history.is_broken || overlap.watched == 0) return ok();
   // Only the number of the young keys matters, because a queue may have replaced all its jobs meanwhile.
   const uint64_t all = overlap.shared + lost + overlap.watched;
-  const auto left = source_.count_uncached_keys(all);
+  const auto left = source_.count_keys(all, uncovered_databases());
   if (!left) return left.error();
   const uint64_t missing = excess(all, *left);
   return missing >= kLostKeysMin && missing > *left ? loss(left_with(*left, all)) : ok();
@@ -164,7 +171,7 @@ Result<uint64_t> LossGuard::count_source(uint64_t kept, uint64_t enough) {
   const Instant began = monotonic_now();
   const uint64_t estimate = scanned_ + excess(kept, kept_at_scan_);
   if (began < next_scan_at_ && (is_scan_whole_ || estimate >= enough)) return estimate;
-  auto keys = source_.count_uncached_keys(2 * enough);
+  auto keys = source_.count_keys(2 * enough, uncovered_databases());
   if (!keys || source_.counts_quickly()) return keys;
   next_scan_at_ = began + (monotonic_now() - began) * 20;
   kept_at_scan_ = kept;

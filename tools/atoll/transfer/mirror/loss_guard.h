@@ -82,6 +82,7 @@ class LossGuard {
   Status begin_following();
 
  private:
+  uint32_t uncovered_databases() const;
   // Describes the target's keys before the next check.
   enum class Origin : uint8_t { none, own, earlier_run, replaced };
 

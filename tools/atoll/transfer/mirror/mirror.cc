@@ -112,8 +112,8 @@ Result<std::vector<uint64_t>> Mirror::choose(std::vector<KeyContent>& contents, 
   std::vector<uint64_t> ends;
   std::vector<KeyContent> all = std::exchange(contents, {});
   for (size_t i = 0; i < all.size(); ++i) {
-    const bool is_evicted =
-        pass.action == Action::compare && (*held)[i].end() == kAbsent && target_.is_cached(keys[i]);
+    const bool is_evicted = pass.action == Action::compare && (*held)[i].end() == kAbsent &&
+                            all[i].exists() && target_.ask_if_evicting(keys[i]);
     const bool differs = !is_evicted && differ(all[i].fingerprint(), (*held)[i], pass.action);
     if (differs) pass.different(keys[i]);
     if (pass.action == Action::compare || (pass.action == Action::repair && !differs)) continue;

@@ -47,7 +47,7 @@ Result<Cluster> connect_to_target(const ExportOptions& options, const Cluster& s
 
 // An empty source suggests a wrong selection, or that the source and the target have been swapped.
 Status check_source_has_keys(const backup::Arguments& arguments, Source& source, const Target& target) {
-  const auto keys = source.count_keys(1);
+  const auto keys = source.count_keys(1, 0);
   if (!keys || *keys > 0) return keys ? ok() : keys.error();
   if (arguments.replace)
     return {Errc::refused, "the source has no selected keys, so --replace would only delete the keys of " +

@@ -8,6 +8,7 @@
 #include "region/rdb/repeats.h"
 #include "tools/atoll/transfer/backup/run_import.h"
 #include "tools/atoll/transfer/cluster/audit.h"
+#include "tools/atoll/transfer/cluster/eviction_check.h"
 #include "tools/atoll/transfer/mirror/census.h"
 #include "tools/atoll/transfer/mirror/imports.h"
 #include "tools/atoll/transfer/mirror/session.h"
@@ -44,7 +45,8 @@ void warn_of_eviction(const backup::Arguments& arguments, RedisSource& source,
     arguments.warn(
         source.name() + " evicts keys at its maxmemory, but database " + std::to_string(database) +
         " of the cluster never evicts. If any key of that database may be evicted, run " +
-        topology::database_command({database, std::max(limit, shares * topology::kCacheShareMin)}));
+        topology::database_command({database, std::max(limit, shares * topology::kCacheShareMin)}) +
+        " before the import");
   }
 }
 
@@ -148,7 +150,7 @@ class LiveImport {
     std::vector<Bytes> absent;
     for (size_t i = 0; i < names.size(); ++i)
       if ((*ends)[i] == kAbsent) absent.push_back(names[i]);
-    if (!keys.empty() && cluster_.topology().cache_bytes_max(keys.front().database()) > 0) {
+    if (!absent.empty() && evictions_.ask(keys.front().database())) {
       evicted_keys_ += absent.size();
       return ok();
     }
@@ -299,6 +301,7 @@ class LiveImport {
   const ImportOptions& options_;
   RedisSource& source_;
   const Cluster& cluster_;
+  backup::EvictionCheck evictions_{cluster_};
   Findings findings_;
   bool is_checked_ = false;
   uint64_t evicted_keys_ = 0;

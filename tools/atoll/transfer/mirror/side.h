@@ -18,6 +18,8 @@ class Side {
   virtual Result<std::vector<uint64_t>> ends(Keys keys) = 0;
   // Returns whether the key lies in a database that a cluster has declared a cache.
   virtual bool is_cached(KeyView) const { return false; }
+  // Returns whether that cache may have evicted keys, too.
+  virtual bool ask_if_evicting(KeyView) { return false; }
   // Says how exactly the side tells expiry times.
   virtual Slack slack() const { return Slack::of_clocks; }
   // Checks at the end of a cut-over that the right servers were used. Returns warnings.

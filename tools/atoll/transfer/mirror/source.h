@@ -71,9 +71,8 @@ class Source : public Side {
   virtual uint64_t estimate_keys(uint64_t keys, uint32_t parts_read) const = 0;
 
   // Returns the number of keys, or any number from `enough` on if the source has so many keys.
-  virtual Result<uint64_t> count_keys(uint64_t enough) = 0;
-  // Counts in the same way, but without the keys for which is_cached() holds.
-  virtual Result<uint64_t> count_uncached_keys(uint64_t enough) { return count_keys(enough); }
+  // The count leaves out database d if bit d of `skipped` is set.
+  virtual Result<uint64_t> count_keys(uint64_t enough, uint32_t skipped) = 0;
   virtual bool counts_quickly() const { return false; }
   // Returns how many keys the source has evicted since start().
   virtual Result<uint64_t> count_evictions() { return uint64_t{0}; }
