@@ -28,7 +28,7 @@ struct KeyFamily {
     }
     return family;
   }
-  friend auto operator<=>(const KeyFamily&, const KeyFamily&) = default;
+  friend auto operator<=>(const KeyFamily&, const KeyFamily&) = default;  // NOLINT(modernize-use-nullptr)
 };
 
 // Chooses up to `count` keys, which are given by their families, and returns their ascending positions.

@@ -274,9 +274,13 @@ Status Loader::end_with(Job& job, PutBackResult result, const region::Response& 
 Status Loader::take_failure(const JobPointer& job, const region::Response& response) {
   const Error error = cluster_.failure(response);
   const bool is_unknown = response.outcome == region::Outcome::unknown;
-  // The cache has evicted the staged pieces of a string, so no part of that string is visible.
-  if (is_cached(*job) && error.message.find("lacks the earlier pieces") != std::string::npos)
+  // A node refuses a further piece of a string whose staged pieces are gone. No part of that string is
+  // visible.
+  if (is_cached(*job) && error.code == Errc::invalid && job->items_before > 0 &&
+      job->put.piece.kind == crdt::Piece::Kind::extents) {
+    warn(*job, "counts as evicted from its cache: " + error.message);
     return end(*job, Fate::written);
+  }
   if (!is_unknown && concerns_one_key(error.code)) return refuse(*job, error.message);
   if (is_unknown && options_.on_unanswered) options_.on_unanswered(job->put.piece.key);
   const Instant now = monotonic_now();
