@@ -433,7 +433,9 @@ TEST_CASE("virtual store: a node that starts on a full disk, has its reserve", "
   full.disk.capacity_bytes = 0;
   CHECK(full.store->has_reserve());
   full.release = false;
-  while (full.step()) REQUIRE(full.store->commit({{Bytes(1000, 'r')}, {}, {}}));
+  // Checkpoints free the log of a full disk, so only rows can use up the room.
+  for (uint64_t n = full.n; n < full.n + 100'000 && full.step(); ++n)
+    REQUIRE(full.store->commit({{Bytes(1000, 'r')}, {put(number_key(n), Bytes(1000, 'v'))}, {}}));
   CHECK(full.store->room() == Room::reserve);
   REQUIRE(full.remove(0));
   full.step();
