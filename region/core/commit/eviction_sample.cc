@@ -12,7 +12,7 @@ namespace {
 constexpr size_t kSampledKeys = 8, kSampledRowsOfKey = 8, kSampleSteps = 512;
 constexpr size_t kWrittenKeyBytesMax = 64U << 10;
 
-// What the first rows of a key say about it.
+// Sums up the size and the times of the first rows of a key.
 struct SampledKey {
   Bytes prefix;
   uint64_t hash = 0, written_ms = 0, until_ms = 0, bytes = 0;
