@@ -220,6 +220,7 @@ std::optional<NodeNumber> Coordinators::heir(const Partition& partition) const {
 bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   const PartitionId id = partition.id;
   if (!coordinator.active() || coordinator.ring_change().has_arrived()) {
+    if (coordinator.active()) coordinator.ring_change().teach();
     moving_.erase(id);
     return false;
   }

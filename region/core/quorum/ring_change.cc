@@ -28,7 +28,10 @@ bool RingChange::has_arrived() const {
 
 void RingChange::teach() {
   if (std::exchange(teaches_for_, term_.node.revision.number) == term_.node.revision.number) return;
-  term_.quorum.set_learners(term_.node.rings.target(term_.partition.id));
+  // After an aborted change, a remaining learner would hold back the backlog and every horizon.
+  const Rings& rings = term_.node.rings;
+  term_.quorum.set_learners(rings.moves(term_.partition.id) ? rings.target(term_.partition.id)
+                                                            : RingMembers{});
 }
 
 // Returns whether the future replicas have nearly caught up, and enough have for the new ring's quorums.
