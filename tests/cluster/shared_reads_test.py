@@ -80,8 +80,9 @@ class SharedReads(ClusterTest):
         self.assertEqual(counts(), [count + len(KEYS) for count in before])
 
     def test_with_a_frozen_node_all_reads_succeed(self):
-        wait_until("eu-3 coordinates partitions", lambda: self.cluster.status("eu-3")["epochs_held"] > 0)
-        process = self.cluster.processes()["eu-3"]["pid"]
+        # The placement is random, so a given node may coordinate none of the eight partitions.
+        busiest = max(("eu-2", "eu-3"), key=lambda node: self.cluster.status(node)["epochs_held"])
+        process = self.cluster.processes()[busiest]["pid"]
         os.kill(process, signal.SIGSTOP)
         self.addCleanup(os.kill, process, signal.SIGCONT)
         self.assertEqual(pipeline(self.client, [("MGET", *KEYS)] + gets(KEYS)), [KEYS, *KEYS])
