@@ -325,6 +325,8 @@ class StreamStory {
       expect(group.processed[entry.value] > group.owed_from, subject + " has missed " + entry.value);
       ++verdict_.judged;
     }
+    // An expired entry keeps its reused id pending for as long as a lost region could still extend its TTL.
+    if (group.key == reused_ && faults_.awaits_lost_region()) return;
     expect(call("XPENDING " + names).words.at(0) == "0",
            subject + " has pending entries that nobody can claim");
   }
