@@ -38,7 +38,7 @@ class Cleanup(ClusterTest):
                     client.call("SET", f"cart:{number}", "apples")
                 client.call("SELECT", 1)
                 for kind, write in WRITES.items():
-                    for number in range(400):
+                    for number in range(10 * LIMIT // len("".join(ITEMS))):
                         self.assertNotIsInstance(client.call(*write(f"{kind}:{number}")), Error, kind)
                     self.assertAlmostEqual(cache_bytes(cluster, "eu-1") / LIMIT, 0.9, delta=0.2, msg=kind)
                     self.assertGreater(len(client.call("KEYS", f"{kind}:*")), 40, kind)
