@@ -109,7 +109,7 @@ void register_backup_command(CLI::App& app, Globals& globals) {
                   "Read about this many keys with one request; other clients wait during each request")
       ->check(CLI::Range(uint32_t{1}, region::kDumpKeysMax))
       ->capture_default_str();
-  command.add_cluster_options();
+  command.add_cluster_options(BackupCommand::Selects::one);
   command.check_with([&arguments] {
     check_backup_target(arguments);
     if (arguments.follow && arguments.every_ms == 0) arguments.every_ms = kFollowerBacksUpEveryMs;

@@ -24,8 +24,9 @@ struct Arguments {
   std::string command;  // the command's name for messages, such as "backup list"
   std::function<Result<Cluster>()> connect;
   std::function<Result<Cluster>(const std::string& region)> connect_to;
-  std::string path;  // The folder or file that the command reads or writes. "-" is a standard stream.
-  Selection selection;
+  std::string path;     // The folder or file that the command reads or writes. "-" is a standard stream.
+  Selection selection;  // It numbers the databases as the source does.
+  DatabaseMap map;
   uint64_t rate = 0;
   bool json = false;
   bool with_users = false, only_users = false, with_settings = false;
@@ -46,8 +47,10 @@ struct Arguments {
   uint32_t occurrence = 0;
   bool dry_run = false, replace = false, deletes = false, yes = false, rebuilt = false;
   std::vector<std::string> lost_regions, lost_nodes;
+  std::string into_cluster;
   uint32_t wait_seconds = 30;
 
+  Selection target_selection() const { return map.in_target(selection); }
   void warn(const std::string& text) const { std::cerr << "atoll " + command + ": warning: " + text + "\n"; }
 };
 

@@ -56,11 +56,13 @@ class BackupCommand {
 
   backup::Arguments& arguments() const { return values_->arguments; }
 
-  void add_cluster_options() {
+  // Backup files and cursors record one prefix and one database.
+  enum class Selects : uint8_t { one, several };
+
+  void add_cluster_options(Selects selects = Selects::several) {
     add_common_options(app, globals_);
     app.add_option("--region", values_->whom.region, "Use this region (default: the nearest region)");
-    app.add_option("--prefix", arguments().selection.prefix, "Only keys with this prefix");
-    add_database_filter(app, arguments().selection.database);
+    add_selection_options(selects);
     app.add_option(
            "--rate", arguments().rate,
            "At most this many keys per second; each member or field counts as a key (default: no limit)")
@@ -142,6 +144,8 @@ class BackupCommand {
 
  private:
   static constexpr uint32_t kSecondsMax = region::kDeadlineMaxMs / 1000;
+
+  void add_selection_options(Selects selects);
 
   const std::shared_ptr<BackupOptions> values_ = std::make_shared<BackupOptions>();
   Globals& globals_;

@@ -26,7 +26,7 @@ void register_changes(CLI::App& app, Globals& globals) {
       ->capture_default_str();
   command.add_span("--behind-limit", options->behind_limit_ms,
                    "Wait this long for a region that is behind the cursor, and then reset (default: 60s)");
-  command.add_cluster_options();
+  command.add_cluster_options(BackupCommand::Selects::one);
   command.app.remove_option(command.app.get_option("--rate"));  // The consumer of the output sets the pace.
 }
 

@@ -15,6 +15,7 @@
 #include "crdt/base/result.h"
 #include "crdt/deltas/piece.h"
 #include "crdt/rows/row_key.h"
+#include "tools/atoll/transfer/files/selection.h"
 
 namespace atolldb::tools::backup {
 
@@ -100,30 +101,6 @@ struct Place {
       return crdt::fingerprint_of(a.hash, a.key) <=> crdt::fingerprint_of(b.hash, b.key);
     return a.key.bytes() <=> b.key.bytes();
   }
-};
-
-// The keys that --prefix and --database select.
-struct Selection {
-  Bytes prefix;
-  std::optional<uint8_t> database;
-
-  bool has(KeyView key) const {
-    return key.starts_with(prefix) && (!database || *database == key.database());
-  }
-  bool is_everything() const { return prefix.empty() && !database; }
-  // Returns the keys that both selections have, or nothing if they share no key.
-  std::optional<Selection> shared_with(const Selection& other) const {
-    if (!prefix.starts_with(other.prefix) && !other.prefix.starts_with(prefix)) return std::nullopt;
-    if (database && other.database && database != other.database) return std::nullopt;
-    return Selection{prefix.size() > other.prefix.size() ? prefix : other.prefix,
-                     database ? database : other.database};
-  }
-  std::string text() const {
-    if (is_everything()) return "all keys";
-    return "the keys" + (prefix.empty() ? "" : " with the prefix \"" + printable(prefix) + "\"") +
-           (database ? " in database " + std::to_string(*database) : "");
-  }
-  friend bool operator==(const Selection&, const Selection&) = default;
 };
 
 // Names a key in a message.
