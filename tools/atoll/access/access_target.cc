@@ -102,6 +102,7 @@ Result<AccessTarget> AccessTarget::open_cluster(const AccessOptions& options, co
   // Only a report on all nodes is worth the wait for the nodes that are down.
   auto known = options.only_reads ? load_cluster_in_use(globals) : load_cluster(globals);
   if (!known) return known.error();
+  if (!options.only_reads) announce_cluster(*known);
   client::Options connection = options_for(options.whom);
   connection.any_region = options.whom.region.empty() && options.whom.node.empty();
   connection.attempt_timeout_ms = ClusterUsers::kAttemptMs;

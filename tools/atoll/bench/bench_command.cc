@@ -143,6 +143,7 @@ Status fill(Load& load, uint64_t keys) {
 int run_bench(const Globals& globals, const BenchArgs& args) {
   const auto known = load_cluster(globals);
   if (!known) return report("bench", known.error());
+  announce_cluster(*known);
   const auto configs = configs_of(args, known->topology());
   if (!configs) return report("bench", configs.error());
   std::vector<std::unique_ptr<Load>> loads;

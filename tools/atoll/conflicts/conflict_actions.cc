@@ -47,12 +47,13 @@ struct Chosen {
   std::optional<std::string> as, value;  // The value "-" means standard input.
   std::optional<std::string> context;    // This is a listed conflict's context, in base64.
   std::optional<uint64_t> before_ms;
-  bool yes = false;
+  bool yes = false, only_reads = false;
 };
 
 Result<Cluster> connect(const Globals& globals, const Chosen& args) {
   auto known = load_cluster(globals);
   if (!known) return known.error();
+  if (!args.only_reads) announce_cluster(*known);
   return Cluster::open(*known, options_for({.region = args.region, .database = args.database}));
 }
 
@@ -405,6 +406,7 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
   };
   {
     const auto [command, args] = add("show", "Explain which writes caused a conflict", run_show);
+    args->only_reads = true;
     add_id(*command, *args);
   }
   {

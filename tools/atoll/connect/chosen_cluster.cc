@@ -162,6 +162,15 @@ Result<KnownCluster> load_cluster(const Globals& globals) {
                                       : known;
 }
 
+std::string cluster_text(const std::string& name, bool is_stretched) {
+  return (is_stretched ? "stretched cluster " : "cluster ") + name;
+}
+
+void announce_cluster(const KnownCluster& known) {
+  std::cerr << "atoll: using " + cluster_text(known.topology().cluster, known.topology().is_stretched()) +
+                   "\n";
+}
+
 void remember_topology(const Globals& globals, const topology::Revision& revision) {
   if (const auto chosen = choose_cluster(globals); chosen && chosen->context)
     chosen->context->remember(revision);

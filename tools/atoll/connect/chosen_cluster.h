@@ -32,6 +32,11 @@ std::optional<std::string> followed_topology_file(const Globals& globals);
 
 // Returns a handle on the chosen cluster. Unless the operator has named a key, this also finds the key.
 Result<KnownCluster> load_cluster(const Globals& globals);
+// Returns a text such as "cluster shop" or "stretched cluster queues".
+std::string cluster_text(const std::string& name, bool is_stretched);
+// Each administrative command calls this before it changes a cluster or asks for confirmation. The line goes
+// to standard error, because programs parse standard output.
+void announce_cluster(const KnownCluster& known);
 // Tells the chosen context, if there is one, about a change that this command has made.
 void remember_topology(const Globals& globals, const topology::Revision& revision);
 

@@ -75,6 +75,18 @@ Result<TopologyCopy> load_system_topology(const std::string& path) {
   return TopologyCopy{*file};
 }
 
+std::optional<std::string> other_system_file(const topology::Topology& own) {
+  std::vector<std::string> files = system_topology_files();
+  std::error_code ignored;
+  for (const std::string& file : files)
+    if (!std::filesystem::exists(file, ignored)) return std::nullopt;
+  std::erase_if(files, [&own](const std::string& file) {
+    const auto copy = load_system_topology(file);
+    return copy && is_same_cluster(copy->topology, own);
+  });
+  return files.size() == 1 ? std::optional(files.front()) : std::nullopt;
+}
+
 const topology::Node* node_with_key(const topology::Topology& topology, const std::string& key_file) {
   const auto key = client::read_client_key(key_file);
   if (!key) return nullptr;

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/chosen_cluster.h"
 #include "tools/atoll/drill/convergence.h"
 #include "tools/atoll/drill/drill_plan.h"
 #include "tools/atoll/drill/load_phase.h"
@@ -58,6 +59,7 @@ Result<DrillReport> run_drill(const KnownCluster& known, DevCluster* cluster, co
   if (known.topology().regions.size() < 2) {
     return {Errc::invalid, "found one region, a drill is about several: atoll dev up --regions eu,us,ap"};
   }
+  announce_cluster(known);
   if (Status serving = wait_until_serving(known, progress); !serving) return serving.error();
   DrillReport report = empty_report(known, index, options);
   auto foreign = find_foreign_keys(known, options.verify_only);

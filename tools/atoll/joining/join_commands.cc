@@ -101,6 +101,7 @@ Status run_invite(const Globals& globals, const InviteCommand& command) {
   const auto known = load_cluster(globals);
   if (!known) return known.error();
   if (command.lists) return list_invitations(*known, globals.json);
+  announce_cluster(*known);
   if (!command.revokes) return print_tokens(*known, command, globals.json);
   if (Status revoked = revoke_invitations(*known, command.names); !revoked) return revoked;
   std::cout << (globals.json ? nlohmann::json{{"revoked", command.names}}.dump()

@@ -23,6 +23,7 @@
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/known_cluster.h"
+#include "tools/atoll/connect/local_node.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "tools/atoll/status/topology_remarks.h"
 #include "tools/atoll/topology/database_reports.h"
@@ -175,6 +176,38 @@ bool names_other_nodes(const Topology& topology, const std::vector<Json>& nodes)
   return false;
 }
 
+// Returns the health of this machine's other cluster, or null if there is none. The operator's key belongs to
+// the chosen cluster, so only root's key is used.
+Json ask_other_cluster(const Topology& own) {
+  const auto file = other_system_file(own);
+  if (!file) return nullptr;
+  const auto copy = load_system_topology(*file);
+  const auto result = [&copy, &path = *file](const char* health, const std::string& reason) {
+    return Json{{"cluster", copy ? copy->topology.cluster : ""},
+                {"topology_file", path},
+                {"health", health},
+                {"reason", reason}};
+  };
+  const auto cluster = copy ? Cluster::open({copy->topology, {find_root_key(copy->topology)}}) : copy.error();
+  if (!cluster) return result("unknown", cluster.error().message);
+  const std::vector<Json> nodes = ask_all(*cluster, region::Op::status);
+  if (std::ranges::any_of(nodes, [](const Json& node) { return node.contains("forbidden"); }))
+    return result("unknown", "only its users and root may see its status");
+  const auto found = diagnosis::diagnose(copy->topology, nodes, {}, diagnosis::find_absences(nodes));
+  if (!found.fails) return result("healthy", "");
+  const auto worst = std::ranges::min_element(found.findings, {}, &diagnosis::Finding::severity);
+  return result("unhealthy", worst == found.findings.end() ? "a node does not answer" : worst->text);
+}
+
+// The reason is left out, because its advice would name commands that go to the chosen cluster.
+void print_other_cluster(const Json& other) {
+  if (other.is_null() || other["health"] == "healthy") return;
+  const std::string name = other["cluster"];
+  std::cout << "this machine's other cluster" << (name.empty() ? "" : ", " + name + ",")
+            << (other["health"] == "unknown" ? " could not be checked" : " is UNHEALTHY")
+            << "; see `atoll status -t " << text_of(other, "topology_file") << "`\n";
+}
+
 int run_status(const Globals& globals) {
   const auto known = load_cluster(globals);
   if (!known) return report("status", known.error());
@@ -204,6 +237,7 @@ int run_status(const Globals& globals) {
                       {"differences", diagnosis::find_lasting_differences(nodes)},
                       {"races", diagnosis::recent_races(nodes)},
                       {"conflicts_open", diagnosis::open_conflicts(nodes)},
+                      {"other_cluster", ask_other_cluster(topology)},
                       {"nodes", nodes}}
                      .dump()
               << "\n";
@@ -226,6 +260,8 @@ int run_status(const Globals& globals) {
       std::cout << finding.text << "\n";
       for (const std::string& detail : finding.details) std::cout << "  " << detail << "\n";
     }
+    std::cout << std::flush;
+    print_other_cluster(ask_other_cluster(topology));
   }
   return found.fails ? kFailedStatus : 0;
 }

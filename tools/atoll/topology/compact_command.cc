@@ -99,6 +99,7 @@ Result<std::string> describe_compaction(const CompactedNode::Report& now, const 
 Status compact_node(const Globals& globals, const CompactOptions& options) {
   const auto cluster = open_cluster_in_use(globals);
   if (!cluster) return cluster.error();
+  announce_cluster(*cluster);
   const topology::Node* node = cluster->topology().find(options.name);
   if (node == nullptr)
     return {Errc::invalid,

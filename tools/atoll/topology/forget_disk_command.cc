@@ -57,6 +57,7 @@ Status check_forgettable(const KnownCluster& known, const Statuses& statuses, co
 Status run_forget_disk(const Globals& globals, const ForgetArguments& arguments) {
   const auto known = load_cluster_in_use(globals);
   if (!known) return known.error();
+  announce_cluster(*known);
   const Statuses statuses = arguments.dead ? known->statuses() : Statuses();
   if (arguments.dead && statuses.empty()) {
     if (Status allowed = known->check_may_see_statuses(); !allowed) return allowed;

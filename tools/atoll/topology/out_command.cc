@@ -42,6 +42,7 @@ int run_order(const Globals& globals, const std::string& command, const ApplyOpt
               const NodeOrder& order) {
   const auto known = load_cluster(globals);
   if (!known) return report(command, known.error());
+  announce_cluster(*known);
   ApplyOptions ordered = options;
   ordered.order = order;
   std::optional<Progress> progress(stderr);

@@ -89,6 +89,7 @@ void print_removed(const Globals& globals, const RemoveArguments& arguments, con
 Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
   const auto known = load_cluster(globals);
   if (!known) return known.error();
+  announce_cluster(*known);
   const auto now = known->ask_revision();
   if (!now) return now.error();
   const auto removal =

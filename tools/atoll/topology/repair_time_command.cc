@@ -18,6 +18,7 @@ namespace {
 Result<int64_t> repair_time_of(const Globals& globals, const std::string& name) {
   const auto known = load_cluster_in_use(globals);
   if (!known) return known.error();
+  announce_cluster(*known);
   const auto response = known->order(name, region::Op::repair_time);
   if (!response) return response.error();
   return response->number;

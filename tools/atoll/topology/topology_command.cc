@@ -237,6 +237,7 @@ int apply(const Globals& globals, ApplyOptions options, const TopologyEdit& edit
           const char* name = "topology apply") {
   const auto known = load_cluster(globals);
   if (!known) return report(name, known.error());
+  announce_cluster(*known);
   options.own_file = followed_topology_file(globals);
   options.prints_json = globals.json;
   std::optional<Progress> progress(stderr);

@@ -65,7 +65,7 @@ Status prepare_import(const Arguments& arguments, const Cluster& cluster, const 
   if (!arguments.replace || arguments.dry_run) return ok();
   if (!arguments.json)
     std::cout << counted(survey.keys(), "key") << " will be written to cluster " << cluster.topology().cluster
-              << ", replacing the present content\n";
+              << arguments.map.text(arguments.selection) << ", replacing the present content\n";
   return confirm(arguments);
 }
 
@@ -73,7 +73,7 @@ Status prepare_import(const Arguments& arguments, const Cluster& cluster, const 
 // members counts as written or equal. A user who may not read all selected keys gets no warning.
 void warn_of_present_keys(const Arguments& arguments, const Cluster& cluster) {
   Meter meter("checking");
-  if (const auto occupied = has_keys(cluster, arguments.selection, meter); occupied && *occupied)
+  if (const auto occupied = has_keys(cluster, arguments.target_selection(), meter); occupied && *occupied)
     arguments.warn(
         "the cluster already has keys, and the import only adds what they lack, so they may still differ "
         "from the source afterwards; --replace overwrites the keys that the source has");
@@ -113,7 +113,13 @@ Status finish_dry_run(const Arguments& arguments, const std::string& name, uint6
 }
 
 Status import_lines(const Arguments& arguments, const Cluster& cluster, const std::string& name,
-                    const Source& source, const Judge& judge) {
+                    const Source& unmapped, const Judge& judge) {
+  const Source source = [&](const LineVisitor& visit) {
+    return unmapped([&](Line&& line) {
+      arguments.map.move_to_target(line.piece.key);
+      return visit(std::move(line));
+    });
+  };
   Survey survey(cluster);
   const Status surveyed = source([&survey](Line&& line) {
     survey.add(line);
@@ -137,7 +143,7 @@ Status import_lines(const Arguments& arguments, const Cluster& cluster, const st
     const auto loaded = load(source, survey, loader, meter, [](KeyView) { return true; });
     record_deed(cluster, arguments.selection, audit::Kind::imported,
                 "import of " + counted(survey.keys(), "key") + " from " + name +
-                    (arguments.replace ? " --replace" : ""),
+                    arguments.map.text(arguments.selection) + (arguments.replace ? " --replace" : ""),
                 loaded);
     if (!loaded) return interrupted(arguments, loaded.error());
     meter.finish();

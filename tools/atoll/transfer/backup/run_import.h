@@ -16,9 +16,10 @@ Status run_import(const Arguments& arguments, const File& file);
 // Runs after the first walk over the source. Fails to refuse the import, or returns how many keys it skips.
 using Judge = std::function<Result<uint64_t>()>;
 
-// Checks what the source needs of the cluster, and writes its keys unless this is a dry run.
+// Checks what the source needs of the cluster, and writes its keys unless this is a dry run. The lines have
+// the source's database numbers.
 Status import_lines(const Arguments& arguments, const Cluster& cluster, const std::string& name,
-                    const Source& source, const Judge& judge = {});
+                    const Source& unmapped, const Judge& judge = {});
 Status finish_dry_run(const Arguments& arguments, const std::string& name, uint64_t keys,
                       std::optional<uint64_t> skipped);
 

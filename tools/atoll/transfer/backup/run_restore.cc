@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <iomanip>
+#include <map>
 #include <utility>
 
 #include "tools/atoll/transfer/backup/choose_source.h"
@@ -11,6 +12,7 @@
 #include "tools/atoll/transfer/backup/saved_increments.h"
 #include "tools/atoll/transfer/backup/saved_settings.h"
 #include "tools/atoll/transfer/backup/saved_users.h"
+#include "tools/atoll/transfer/backup/target_check.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/cluster/dump.h"
 #include "tools/atoll/transfer/cluster/load_steps.h"
@@ -53,14 +55,17 @@ class Restore {
 
   // Does everything that comes before the first write.
   Status prepare() {
-    Status status = check_lost_names();
+    Status status = check_restore_target(arguments_, cluster_, header());
+    if (status) status = check_map();
+    if (status) status = check_lost_names();
     if (status) status = fix_time();
     if (status && arguments_.with_users) status = plan_users();
     if (status) status = plan_settings();
     if (status) status = read_back_.begin();
     if (status) status = decide_on_plan();
     if (status) status = read_backup();
-    if (status && arguments_.deletes) status = check_right_to_delete(cluster_, selection_.prefix, "--delete");
+    for (const Bytes& prefix : prefixes_)
+      if (status && arguments_.deletes) status = check_right_to_delete(cluster_, prefix, "--delete");
     if (status) status = check_write_rights(cluster_, survey_, source());
     if (status) status = await_increments();
     if (status) status = compare();
@@ -92,7 +97,7 @@ class Restore {
     }
     Status restored = restore_keys();
     record_deed(cluster_, selection_, audit::Kind::restore,
-                "restore of " + counted(survey_.keys(), "key") + " from " + chain_.newest().name() +
+                "restore of " + counted(survey_.keys(), "key") + " from " + chain_.newest().name() + moves_ +
                     (arguments_.replace ? " --replace" : "") + (arguments_.deletes ? " --delete" : ""),
                 restored);
     if (restored && settings_) restored = settings_->run(cluster_);
@@ -155,6 +160,25 @@ class Restore {
 
   const Header& header() const { return chain_.newest().envelope().header; }
   bool is_same_cluster() const { return header().cluster_id == cluster_.topology().digest; }
+  // A saved context names increments of the saved key. It says nothing about a key in another database.
+  bool restores_same_keys() const { return is_same_cluster() && moves_.empty(); }
+
+  Status check_map() const {
+    if (!is_same_cluster() || moves_.empty()) return ok();
+    for (uint8_t database = 0; database < kDatabases; ++database)
+      if (selection_.has_database(database) && arguments_.map.target_of(database) == database)
+        return {Errc::invalid,
+                "--database: found database " + std::to_string(database) +
+                    ", which returns to its own place, together with a copy" + moves_ +
+                    ". The two merge counters differently, so run a separate restore for each"};
+    return ok();
+  }
+
+  Status visit_selected(Line&& line, const LineVisitor& visit) const {
+    if (!selection_.has(line.piece.key)) return ok();
+    arguments_.map.move_to_target(line.piece.key);
+    return visit(std::move(line));
+  }
 
   LineVisitor as_written(LineVisitor visit) const {
     return join_strings_with_siblings(std::move(visit), value_bytes_max(cluster_), began_ms_);
@@ -163,8 +187,7 @@ class Restore {
   Source source() const {
     return [this](const LineVisitor& visit) {
       const LineVisitor join = as_written(visit);
-      return chain_.walk(
-          [&](Line&& line) { return selection_.has(line.piece.key) ? join(std::move(line)) : ok(); });
+      return chain_.walk([&](Line&& line) { return visit_selected(std::move(line), join); });
     };
   }
 
@@ -188,10 +211,16 @@ class Restore {
   // An empty cluster needs no comparison, so restoring into it takes no memory for each key.
   Status decide_on_plan() {
     Meter meter("looking for keys", arguments_.rate);
-    const auto occupied = has_keys(cluster_, selection_, meter);
+    const auto occupied = has_keys(cluster_, in_cluster_, meter);
     if (!occupied) return occupied.error();
     if (*occupied) plan_.emplace(began_ms_, arguments_.deletes);
     return ok();
+  }
+
+  // Requires: the key is selected. The prefixes are sorted, and none begins with another.
+  SavedIncrements& increments_of(const Key& key) {
+    const Bytes& prefix = *std::prev(std::ranges::upper_bound(prefixes_, key.bytes()));
+    return increments_.try_emplace(prefix, cluster_, prefix).first->second;
   }
 
   Status read_backup() {
@@ -199,14 +228,14 @@ class Restore {
     KeyCounter all;
     const LineVisitor add_selected = as_written([&](Line&& line) {
       if (survey_.add(line)) meter.count_key();
-      if (is_same_cluster() && line.is_shown()) increments_.add(line.piece);
+      if (restores_same_keys() && line.is_shown()) increments_of(line.piece.key).add(line.piece);
       if (plan_) plan_->add_of_backup(line);
       meter.advance_to(line.piece.hash);
       return ok();
     });
     Status walked = chain_.walk([&](Line&& line) {
       all.add(line);
-      return selection_.has(line.piece.key) ? add_selected(std::move(line)) : ok();
+      return visit_selected(std::move(line), add_selected);
     });
     if (!walked) return walked;
     meter.finish();
@@ -219,9 +248,13 @@ class Restore {
   // twice. The backup's token does not prove that the region has all such increments, because disks may have
   // been lost since.
   Status await_increments() {
+    std::erase_if(increments_, [](const auto& entry) { return entry.second.empty(); });
     if (increments_.empty()) return ok();
     if (Status awaited = await_backup_region(); !awaited || arguments_.rebuilt) return awaited;
-    return increments_.are_in_own_region() ? ok() : await_surviving_increments();
+    Status status = ok();
+    for (auto& [prefix, increments] : increments_)
+      if (status && !increments.are_in_own_region()) status = await_surviving_increments(increments);
+    return status;
   }
 
   Status await_backup_region() {
@@ -239,7 +272,7 @@ class Restore {
 
   // Any other region may hold the only copy of a saved increment that this region lacks. A region's token
   // covers only what the region has committed, so each replica is asked as well.
-  Status await_surviving_increments() {
+  Status await_surviving_increments(SavedIncrements& increments) {
     std::vector<std::string> regions;
     for (const topology::Region& other : cluster_.topology().regions) {
       if (other.id == cluster_.region().id || is_lost(other.name)) continue;
@@ -253,16 +286,19 @@ class Restore {
                                         " and wait for replication. If its disks are lost, " +
                                         "pass --lost-region " + other.name};
     }
-    return increments_.await_replicas(regions, arguments_.lost_nodes);
+    return increments.await_replicas(regions, arguments_.lost_nodes);
   }
 
   Status compare() {
     if (!plan_) return ok();
     Plan& plan = *plan_;
     Meter meter("comparing", arguments_.rate);
-    const auto token =
-        dump(cluster_, selection_, meter, [&plan](Line&& line) { return plan.add_of_cluster(line); });
-    return token ? ok() : token.error();
+    for (const Selection& part : in_cluster_.split_by_prefix()) {
+      const auto token =
+          dump(cluster_, part, meter, [&plan](Line&& line) { return plan.add_of_cluster(line); });
+      if (!token) return token.error();
+    }
+    return ok();
   }
 
   Plan::Counts counts() const {
@@ -272,7 +308,7 @@ class Restore {
 
   const char* fate_of_different_keys() const {
     if (arguments_.replace) return "will be replaced";
-    return is_same_cluster() || arguments_.rebuilt
+    return restores_same_keys() || arguments_.rebuilt
                ? "keep their values, and get missing members, fields, items and counts back"
                : "keep their values, and get missing members, fields and items back";
   }
@@ -283,7 +319,7 @@ class Restore {
     std::cout << "backup: " << chain_.newest().name() << "\nended:  " << time_of(ended_ms) << " ("
               << span_text(now_ms - std::min(now_ms, ended_ms)) << " ago) in region " << header().region
               << " of " << (is_same_cluster() ? "this cluster" : "another cluster, named " + header().cluster)
-              << "\nplan for " << selection_.text() << ", in region " << cluster_.region().name
+              << "\nplan for " << in_cluster_.text() << moves_ << ", in region " << cluster_.region().name
               << " of cluster " << cluster_.topology().cluster << ":\n";
     const auto row = [](uint64_t count, const char* what, const char* fate) {
       std::cout << std::setw(10) << count << " " << what << ": " << fate << "\n";
@@ -322,10 +358,10 @@ class Restore {
   Result<Tally> write() {
     Meter meter("restoring", arguments_.rate);
     const uint64_t time_ms = std::min(header().began_ms, wall_now_ms());
-    if (is_same_cluster()) read_back_.check_counters(time_ms);
+    if (restores_same_keys()) read_back_.check_counters(time_ms);
     Loader loader(cluster_,
                   {arguments_.replace,
-                   is_same_cluster(),
+                   restores_same_keys(),
                    token_,
                    time_ms,
                    {},
@@ -414,22 +450,28 @@ class Restore {
   const ChosenBackup& chosen_;
   const Chain& chain_ = chosen_.chain;
   const Cluster& cluster_;
-  const Selection selection_;
+  const Selection selection_;  // It numbers the databases as the backup does.
+  const Selection in_cluster_ = arguments_.map.in_target(selection_);
+  const std::vector<Bytes> prefixes_ = selection_.prefixes();
+  const std::string moves_ = arguments_.map.text(selection_);
   uint64_t began_ms_ = wall_now_ms();
   Survey survey_{cluster_};
-  SavedIncrements increments_{cluster_, selection_.prefix};
-  std::optional<Plan> plan_;  // Absent if the cluster has none of the selected keys.
+  std::map<Bytes, SavedIncrements> increments_;  // by prefix
+  std::optional<Plan> plan_;                     // Absent if the cluster has none of the selected keys.
   std::optional<UsersRestore> users_;
   std::optional<SettingsRestore> settings_;
   Bytes token_;
-  ReadBack read_back_{cluster_, selection_};
+  // The read-back needs one prefix that the user may read, and checks any key that it is given.
+  ReadBack read_back_{cluster_, in_cluster_.split_by_prefix().front()};
   Spool deleted_;                    // the keys that --delete has removed
   std::array<uint64_t, 3> named_{};  // by ReadBack::Finding
 };
 
 Status restore_only_users(const Arguments& arguments, const BackupFile& chosen) {
   const auto cluster = arguments.connect();
-  const auto users = cluster ? UsersRestore::plan(arguments, *cluster, chosen) : cluster.error();
+  const Status meant =
+      cluster ? check_restore_target(arguments, *cluster, chosen.envelope().header) : cluster.error();
+  const auto users = meant ? UsersRestore::plan(arguments, *cluster, chosen) : meant.error();
   if (!users) return unwritten(users.error());
   if (arguments.json) {
     std::string json;

@@ -35,11 +35,13 @@ void warn_of_database_settings(const Arguments& arguments, const Cluster& cluste
                                const Selection& selection) {
   const auto old = topology::parse(saved.topology, "the backup's topology");
   for (uint8_t database = 0; old && database < kDatabases; ++database) {
-    const auto then = topology::settings_of(*old, database),
-               now = topology::settings_of(cluster.topology(), database);
-    if (then == now || selection.database.value_or(database) != database) continue;
+    auto then = topology::settings_of(*old, database);
+    then.number = arguments.map.target_of(database);
+    const auto now = topology::settings_of(cluster.topology(), then.number);
+    if (then == now || !selection.has_database(database)) continue;
+    const std::string target = then.number == database ? "it" : "database " + std::to_string(then.number);
     arguments.warn("database " + std::to_string(database) + " had another setting in the backup's cluster (" +
-                   topology::describe_database(then) + ") than it has here (" +
+                   topology::describe_database(then) + ") than " + target + " has here (" +
                    topology::describe_database(now) + "); " + topology::database_command(then) +
                    " restores that setting");
   }

@@ -15,11 +15,13 @@ void record_deed(const Cluster& cluster, const Selection& selection, audit::Kind
                  const std::string& deed, const Result<T>& result) {
   // A user may report only what the user may do.
   if (!result && result.error().code == Errc::forbidden) return;
-  report_event(cluster.client(),
-               {.kind = kind,
-                .text = result ? deed : deed + " failed (" + name_of(result.error().code) + ")",
-                .prefix = selection.prefix,
-                .is_whole_backup = result && kind == audit::Kind::backup && selection.is_everything()});
+  // An event names one prefix, which decides who may see the event.
+  for (const Bytes& prefix : selection.prefixes())
+    report_event(cluster.client(),
+                 {.kind = kind,
+                  .text = result ? deed : deed + " failed (" + name_of(result.error().code) + ")",
+                  .prefix = prefix,
+                  .is_whole_backup = result && kind == audit::Kind::backup && selection.is_everything()});
 }
 
 }  // namespace atolldb::tools::backup

@@ -21,10 +21,15 @@ struct BackupOptions {
   Whom whom;
   uint32_t retry_limit_seconds = 60;
   std::function<void()> check;
+  bool must_announce = false;  // The command writes to its cluster, and has not named the cluster yet.
 
-  Result<Cluster> connect(const Globals& globals, const std::string& region = {}) const {
+  Result<Cluster> connect(const Globals& globals, const std::string& region = {}) {
     const auto known = load_cluster_for(globals, whom);
     if (!known) return known.error();
+    if (must_announce) {
+      announce_cluster(*known);
+      must_announce = false;
+    }
     client::Options options = options_for(whom);
     if (!region.empty()) options.region = region;
     return Cluster::connect(*known, options, 1000 * retry_limit_seconds);
@@ -74,6 +79,7 @@ class BackupCommand {
   }
 
   void add_writing_options(const std::string& replace) {
+    values_->must_announce = true;
     app.add_flag("--replace", arguments().replace, replace);
     app.add_flag("--dry-run", arguments().dry_run, "Check everything, and write nothing");
     app.add_flag("-y,--yes", arguments().yes, "Do not ask for confirmation");

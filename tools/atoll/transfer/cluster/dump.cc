@@ -263,6 +263,10 @@ Error dump_failure(const Cluster& cluster, const Selection& selection, size_t pa
                    const region::Response& response) {
   Error error = cluster.failure(response);
   if (error.code == Errc::version) return error;
+  if (error.code == Errc::forbidden && !selection.several_prefixes.empty())
+    return {error.code, "several prefixes are read in one pass over " + Selection{selection.prefix}.text() +
+                            ", which this user may not read: authenticate with another --key, or run the "
+                            "command once for each --prefix"};
   if (error.code == Errc::forbidden)
     return {error.code, "this user may not read " + Selection{selection.prefix}.text() +
                             ": authenticate with another --key, or select fewer keys with --prefix"};
@@ -296,15 +300,16 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
       held_keys = 0;
     }
     for (crdt::Piece& piece : page->pieces) {
+      // A slow reader may be the reason why the snapshot was lost.
+      if (!pages.is_repeating()) meter.admit(piece.items.size());
+      meter.advance_to(piece.hash);
+      if (!selection.has(piece.key)) continue;
       // A key counts when it is read, because a whole partition may be held back.
       if (counted_key != piece.key) {
         counted_key = piece.key;
         meter.count_key();
         if (pages.is_unfinished(piece)) ++held_keys;
       }
-      // A slow reader may be the reason why the snapshot was lost.
-      if (!pages.is_repeating()) meter.admit(piece.items.size());
-      meter.advance_to(piece.hash);
       if (!pages.is_unfinished(piece))
         queue.add_finished(std::move(piece));
       else if (Status held = queue.hold(std::move(piece)); !held)
@@ -321,12 +326,13 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
 
 Result<bool> has_keys(const Cluster& cluster, const Selection& selection, Meter& meter) {
   const DumpOptions options;
-  for (Pages pages(cluster, selection, meter, options); !pages.at_end();) {
-    const auto page = pages.next();
-    if (!page) return page.error();
-    for (const crdt::Piece& piece : page->pieces)
-      if (piece.state == crdt::Piece::State::shown) return true;
-  }
+  for (const Selection& part : selection.split_by_prefix())
+    for (Pages pages(cluster, part, meter, options); !pages.at_end();) {
+      const auto page = pages.next();
+      if (!page) return page.error();
+      for (const crdt::Piece& piece : page->pieces)
+        if (piece.state == crdt::Piece::State::shown && part.has(piece.key)) return true;
+    }
   return false;
 }
 

@@ -19,11 +19,14 @@ void Witnesses::add(KeyView key) {
 
 void Witnesses::add_all(const Selection& selection) {
   const Placement& placement = cluster_.topology().placement;
-  const Bytes name = selection.prefix + "\xff";
-  for (uint8_t database = 0; database < kDatabases; ++database) add({name, database});
-  // If the prefix has a hash tag, its keys are in no other partitions.
-  if (placement.by_slots && tag_of(name) != name) return;
-  for (const Key& key : region::keys_of_partitions(placement, name, 0)) add(key);
+  for (const Bytes& prefix : selection.prefixes()) {
+    const Bytes name = prefix + "\xff";
+    for (uint8_t database = 0; database < kDatabases; ++database) add({name, database});
+    // If the prefix has a hash tag, its keys are in no other partitions.
+    if (placement.by_slots && tag_of(name) != name) continue;
+    for (const Key& key : region::keys_of_partitions(placement, name, 0)) add(key);
+    return;
+  }
 }
 
 Result<Witnesses::Answers> Witnesses::read_in(const std::vector<RegionId>& regions, const Bytes& token,
