@@ -360,6 +360,10 @@ foreach name, suite : {'NewClusters': 'cluster', 'Folds': 'long', 'Releases': 'l
 endforeach
 test('cluster restore', python, args: [files('restore_test.py'), 'Restores'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+foreach name : ['selections', 'two_clusters']
+  test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')],
+    env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+endforeach
 test('cluster restore into a rebuilt cluster', python, args: [files('restore_test.py'), 'Rebuilt'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
 foreach name, suite : {'Chains': 'cluster', 'Continuous': 'long'}
