@@ -29,6 +29,8 @@ MUTATIONS = {
     "floors are done before their updates": "calm",
     "a fold may leave out updates that are done": "losses",
     "a fold may leave out updates that were only shown": "losses",
+    "a reset vouches for fillers": "losses",
+    "a reset vouches for updates that were only shown": "losses",
     "partial expiry is not reported": "parts",
     "a due entry does not list the key's next expiry": "parts",
     "an update does not list the key's next expiry": "parts",
@@ -60,6 +62,7 @@ class Replica:
         self.actor = actor
         self.updates: Dict[Dot, Update] = {}
         self.index: Set[Dot] = set()
+        self.folded: Set[Dot] = set()  # The issued dots of the merged folds outlast the index.
         self.expiries: Set[Tuple[int, int]] = set()  # An entry of the expiry index is a time and a key.
 
     def clock(self) -> Set[Dot]:
@@ -69,6 +72,8 @@ class Replica:
         if update.kind != "fold" or update.seen - update.fillers <= set(self.updates):
             self.updates[dot] = update
             self.index.add(dot)
+            if update.kind == "fold":
+                self.folded |= update.seen - update.fillers
             self.list_expiry(update.key, 0)
 
     def next_expiry(self, key: int, after: int) -> int:
@@ -104,6 +109,7 @@ class Reader:
         self.unread: List[Tuple[int, int]] = []  # A dump or a large key continues with these items.
         self.is_dumping = False
         self.resets = 0
+        self.witnessed: Set[Dot] = set()  # Only the check knows these updates, which pages have shown since the reset.
 
     def read_page(self, replica: Replica, now: int) -> bool:
         """Returns whether the page is complete."""
@@ -121,6 +127,7 @@ class Reader:
             self.continue_items(replica, now)
         else:
             self.take_update(replica, now)
+        self.witnessed |= {dot for dot in replica.updates if (dot[0], NEVER) not in clock}
         if self.unread or not clock <= self.done:
             return False
         if self.mutation != "partial expiry is not reported":
@@ -156,6 +163,15 @@ class Reader:
         return any((actor, NEVER) not in self.done
                    for dot in replica.index for actor, _ in replica.updates[dot].fillers & seen)
 
+    def has_all_shown(self, replica: Replica) -> bool:
+        """Returns whether a reset tells the reader that no shown update was lost."""
+        shown = {dot for dot in self.done if (dot[0], NEVER) not in self.done}
+        if self.mutation != "a reset vouches for updates that were only shown":
+            shown |= self.unsure
+        clock = replica.clock()
+        known = clock if self.mutation == "a reset vouches for fillers" else replica.folded
+        return all(dot in known for dot in shown if (dot[0], NEVER) in clock)
+
     def join_floors(self, replica: Replica) -> Set[Dot]:
         """Returns the fillers that need no entry. Only the entry of a fold tells fillers from updates."""
         fillers: Set[Dot] = set()
@@ -167,9 +183,13 @@ class Reader:
 
     def take_update(self, replica: Replica, now: int) -> None:
         must_reset = self.resets == 0 or self.has_strays(replica)
+        vouches = self.has_all_shown(replica)
         fillers = set() if self.mutation == "floors are never done" else self.join_floors(replica)
         due = replica.clock() - self.done - fillers
         if must_reset or (not due <= replica.index and self.mutation != "a missing entry is skipped"):
+            lost = {dot for dot in self.witnessed if dot not in replica.updates}
+            require(not (vouches and lost), "a reset hides a lost update")
+            self.witnessed = set()
             self.resets += 1
             self.done, self.is_dumping = replica.clock(), True
             self.unsure, self.expired_until, self.visited_until = set(), now, 0
@@ -228,7 +248,7 @@ class Run:
     def lose_disks_and_fold(self, now: int) -> None:
         """Empties some or all replicas, restarts all replicas, and folds all earlier actors."""
         for replica in self.dice.sample(self.replicas, self.dice.randint(1, len(self.replicas))):
-            replica.updates, replica.index, replica.expiries = {}, set(), set()
+            replica.updates, replica.index, replica.expiries, replica.folded = {}, set(), set(), set()
         self.fillers |= set(self.updates).difference(*(replica.updates for replica in self.replicas))
         self.updates = {dot: update for dot, update in self.updates.items() if dot not in self.fillers}
         for number, replica in enumerate(self.replicas):

@@ -395,4 +395,31 @@ TEST_CASE("feed: a fold leaves out an update that an incomplete page has shown, 
   CHECK(follower.read(rebuilt).reset == (is_lost ? ResetCause::synced : ResetCause::none));
 }
 
+TEST_CASE("feed: the entries of folds are trimmed, the reset tells whether a shown update was lost") {
+  const bool is_lost = GENERATE(false, true), is_repaired = GENERATE(false, true);
+  const uint32_t page_size = GENERATE(1U, 1000U), folds = GENERATE(1U, 16U, 17U);
+  Site site, rebuilt(2);
+  Follower follower(site, {.page_size = page_size});
+  rebuilt.merge(site.set(Key("s")));
+  const Bytes second = site.set(Key("s"));
+  follower.read(site);
+  if (!is_lost) rebuilt.merge(second);
+  for (uint32_t i = 0; i < folds; ++i) {
+    crdt::Fold fold{.issued = rebuilt.own().data().clock()};
+    crdt::append_floor(fold.floors, site.node.self, rebuilt.node.own.start++);
+    crdt::Delta delta;
+    delta.key = Key("s");
+    delta.dots.insert({rebuilt.node.actor(), 1});
+    delta.fold = std::make_shared<const crdt::Fold>(std::move(fold));
+    rebuilt.merge(crdt::encode(delta));
+  }
+  region::ChangeIndex& index = rebuilt.own().changes;
+  index.discard();
+  if (is_repaired) index.note_repair(kBeginMs + 1);
+  REQUIRE(index.restore(index.encode_state()));
+  const ChangePage page = follower.read(rebuilt);
+  CHECK(page.reset != ResetCause::none);
+  CHECK(page.has_all_shown == (!is_lost && !is_repaired && folds <= 16));
+}
+
 }  // namespace atolldb::feed_tests

@@ -436,6 +436,13 @@ void rewind_expiries(FeedCursor::Expiries& at, const crdt::Replica& data, bool h
                 [&](const auto& large) { return large.second <= at.until_ms || large.second > data.time(); });
 }
 
+// Returns whether none of the updates that earlier pages have shown can be a filler beneath a floor.
+bool has_all_shown(const Partition& partition, const FeedCursor& cursor) {
+  const crdt::DotSet shown =
+      crdt::join(crdt::minus(cursor.done, crdt::floors_of(cursor.done)), cursor.interrupted);
+  return partition.changes.folded().covers(crdt::beneath(shown, crdt::floors_of(partition.data().clock())));
+}
+
 Result<ChangePage> read_changes(const NodeState& node, Partition& partition, const ChangeQuery& query,
                                 FeedCursor&& cursor, bool sends_extents) {
   const crdt::DotSet& clock = partition.data().clock();
@@ -482,6 +489,8 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
   }
   if (page.reset != ResetCause::none) {
     page.changes.clear();
+    page.has_all_shown = page.reset != ResetCause::start && repaired_ms <= cursor.repairs_ms &&
+                         has_all_shown(partition, cursor);
     cursor = {cursor.scope, clock, clock, cursor.time_ms, std::max(repaired_ms + 1, now_ms) - 1, server};
     cursor.expiries.until_ms = now_ms;
     cursor.lead_ms = lead_ms;

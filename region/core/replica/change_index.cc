@@ -16,6 +16,7 @@ constexpr uint8_t kChangeIndexVersion = 1;
 constexpr uint64_t kChangeBlockBytes = 7'900;
 // Under a small size limit, the blocks shrink so that each partition can have this many.
 constexpr uint64_t kChangeBlocksMin = 4;
+constexpr size_t kFoldedStartsOfNode = 16;
 constexpr char kChangeHeads = 'u', kChangeBlocks = 'v';
 
 Bytes change_key(char letter, PartitionId partition, uint64_t number) {
@@ -63,13 +64,25 @@ void ChangeIndex::add_merged(const Dot& dot, KeyView key, crdt::Hlc stamp, stora
 
 void ChangeIndex::add_before_merge(const crdt::Delta& delta, crdt::Hlc stamp) {
   begin_entry(delta.dot(), delta.fold ? 0 : 1 + delta.more.size(), stamp);
-  if (delta.fold) return append_fold(state_.open, *delta.fold);
+  if (delta.fold) return add_fold(*delta.fold);
   const bool is_large = delta.rows() > kNamedRowsMax;
   for (const crdt::SectionView& section : delta.sections()) {
     if (is_large || delta.omitted > 0)
       append_whole_key(state_.open, section.key);
     else
       append_section(state_.open, data_, section, stamp.wall_ms());
+  }
+}
+
+void ChangeIndex::add_fold(const crdt::Fold& fold) {
+  append_fold(state_.open, fold);
+  crdt::DotSet all = crdt::minus(std::exchange(state_.folded, {}), crdt::minus(fold.floors, fold.issued));
+  all.join(crdt::minus(fold.issued, crdt::floors_of(fold.issued)));
+  const crdt::DotSet::Entries& starts = all.entries();
+  for (size_t i = 0; i < starts.size(); ++i) {
+    const size_t later = i + kFoldedStartsOfNode;
+    if (starts[i].width == 0 && (later >= starts.size() || starts[later].actor.node != starts[i].actor.node))
+      state_.folded.append(crdt::DotSet::Entry(starts[i]));
   }
 }
 

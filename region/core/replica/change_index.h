@@ -49,6 +49,9 @@ class ChangeIndex {
   // Returns the version vector at which the index begins.
   const crdt::DotSet& base() const { return state_.base; }
   uint64_t repaired_ms() const { return state_.repaired_ms; }
+  // Returns updates that lie beneath floors and are no fillers. The set outlasts the entries of the folds,
+  // and has the latest folded starts of each node.
+  const crdt::DotSet& folded() const { return state_.folded; }
   // Returns the number of the first block whose version vector `done` does not cover, or of the last block.
   uint64_t first_unread(const crdt::DotSet& done) const;
   // Returns nothing if the block is damaged.
@@ -87,12 +90,15 @@ class ChangeIndex {
     crdt::DotSet base;
     Bytes open;
     uint64_t last_ms = 0, repaired_ms = 0;
+    crdt::DotSet folded;
     void fields(auto& io) {
       io(is_on, oldest, first, next, stored_bytes, erased_bytes, base, open, last_ms, repaired_ms);
+      io.behind(!folded.empty(), folded);
     }
   };
 
   void begin_entry(const Dot& dot, size_t keys, crdt::Hlc stamp);
+  void add_fold(const crdt::Fold& fold);
   std::optional<Head> head(uint64_t number) const;
 
   storage::Store& store_;

@@ -36,7 +36,11 @@ struct EncodedChangePage {
   bool behind = false, complete = false;
   uint64_t time_ms = 0;
   std::vector<EncodedChange> changes = {};
-  void fields(auto& io) { io(cursor, reset, behind, complete, time_ms, changes); }
+  bool has_all_shown = false;
+  void fields(auto& io) {
+    io(cursor, reset, behind, complete, time_ms, changes);
+    io.behind(has_all_shown, has_all_shown);
+  }
 };
 
 template <typename Message>
@@ -135,6 +139,7 @@ Result<ChangeQuery> change_query_of(const Request& request) {
 
 Response response_of(const ChangePage& page) {
   EncodedChangePage encoded{page.cursor, page.reset, page.behind, page.complete, page.time_ms};
+  encoded.has_all_shown = page.has_all_shown;
   encoded.changes.reserve(page.changes.size());
   for (const Change& change : page.changes) {
     encoded.changes.push_back({change.kind, change.continues, encode(change.piece), {}});
@@ -154,7 +159,8 @@ Result<ChangePage> change_page_of(const Response& response) {
                   .behind = encoded.behind,
                   .complete = encoded.complete,
                   .time_ms = encoded.time_ms,
-                  .token = response.token};
+                  .token = response.token,
+                  .has_all_shown = encoded.has_all_shown};
   page.changes.reserve(encoded.changes.size());
   for (const EncodedChange& one : encoded.changes) {
     auto change = decode_change(one);

@@ -80,6 +80,8 @@ struct ChangePage {
   bool complete = false;  // The coordinator had no further changes. A reset is never complete.
   uint64_t time_ms = 0;   // The coordinator has read the page, and judged expiry, at this time.
   Bytes token = {};       // With Request::session, this token covers everything on the page.
+  // In a reset, the coordinator can prove that it has lost none of the updates that earlier pages have shown.
+  bool has_all_shown = false;
 };
 
 // The content of ChangePage::cursor, which readers need not decode. It names only selected keys.

@@ -45,16 +45,17 @@ void keep_names_only(std::vector<Change>& changes) {
 }
 
 // A coordinator accepts a cursor only if its version vector covers the cursor's. That proves nothing for the
-// updates beneath a floor whose fold the reader has skipped, because a floor also covers lost updates. A
-// repair can drop rows without changing the version vector.
+// updates beneath a floor whose fold the reader has skipped, because a floor also covers lost updates. Only
+// the coordinator can vouch for those. A repair can drop rows without changing the version vector.
 Status compare_cursors(BytesView previous, const ChangePage& page, FeedStep& step) {
   const auto earlier = decode_feed_cursor(previous), later = decode_feed_cursor(page.cursor);
   if (!earlier || !later) return earlier ? later.error() : earlier.error();
   const crdt::DotSet new_floors = crdt::minus(crdt::floors_of(later->done), crdt::floors_of(earlier->done));
   step.has_moved = earlier->node != later->node;
   step.has_folded = !new_floors.empty();
-  step.may_hide_loss = page.reset == ResetCause::repaired ||
-                       (page.reset != ResetCause::none && new_floors.intersects(earlier->shown));
+  step.may_hide_loss =
+      page.reset == ResetCause::repaired ||
+      (page.reset != ResetCause::none && !page.has_all_shown && new_floors.intersects(earlier->shown));
   return ok();
 }
 
