@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 """An import from a server harms neither its source nor its copy, and succeeds only if the cluster has every key."""
 
+import contextlib
 import os
 import re
+import socket
 import socketserver
 import threading
 
-from cluster import main, wait_until
+from backups import write
+from cluster import Cluster, main, wait_until
 from imports import MANUAL_RIGHTS, SYNCS_AT_ONCE, OneNode, RedisCluster, content, fill
 from resp_client import Client
 
@@ -82,6 +85,28 @@ class Limits(OneNode):
         self.assertEqual(server.figure("evicted_keys"), 0)
         server.run(("SET", "more", bytes(1 << 20)))
         self.cut_over(follower)
+
+    def test_a_full_cache_turns_over_and_evicts_during_the_cut_over(self) -> None:
+        def fill_cache(first: int, end: int) -> None:
+            server.run(*(("SET", n, bytes(20_000), "EX", 3600 + n) for n in range(first, end)))
+
+        def evict_at_scan(data: bytes) -> bytes:
+            if b"MATCH" in data and cuts_over.is_set():
+                cuts_over.clear()
+                self.leave_free(server, -100_000)
+            return data
+
+        server, cuts_over = self.redis("--maxmemory-policy", "volatile-ttl", "--maxmemory", "5mb"), threading.Event()
+        fill_cache(0, 300)
+        follower = self.following(Proxy(self, server.port, evict_at_scan).url)
+        for first in range(300, 500, 50):
+            fill_cache(first, first + 50)
+            follower.catch_up()
+        cuts_over.set()
+        follower.press_enter()
+        wait_until("the import decides", lambda: follower.process.poll() is not None or "no cut-over" in follower.said)
+        self.assertEqual(follower.process.poll(), 0, follower.said)
+        self.assertFalse(cuts_over.is_set())
 
     def test_the_portions_of_a_key_reach_no_other_key(self):
         server = self.redis("--client-output-buffer-limit", "normal 4kb 0 0")
@@ -168,13 +193,14 @@ class Losses(OneNode):
 
 
 class Proxy(socketserver.ThreadingTCPServer):
-    """Stands before a server, and lets `edit` change each piece of the requests."""
+    """Stands before a server, and lets `edit` change each piece of the requests, and `edit_reply` of the replies."""
     daemon_threads = True
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self):
             with Client(self.server.target) as client:
-                threading.Thread(target=self.relay, args=(client.socket, self.request, bytes), daemon=True).start()
+                back = (client.socket, self.request, self.server.edit_reply)
+                threading.Thread(target=self.relay, args=back, daemon=True).start()
                 self.relay(self.request, client.socket, self.server.edit)
 
         @staticmethod
@@ -184,19 +210,61 @@ class Proxy(socketserver.ThreadingTCPServer):
                     target.sendall(edit(data))
             except OSError:
                 pass
+            with contextlib.suppress(OSError):
+                target.shutdown(socket.SHUT_RDWR)
 
-    def __init__(self, target, edit):
+    def __init__(self, test, target, edit=bytes, edit_reply=bytes):
         super().__init__(("127.0.0.1", 0), self.Handler)
         self.target, self.edit, self.url = target, edit, "redis://127.0.0.1:{}".format(self.server_address[1])
+        self.edit_reply = edit_reply
+        test.addCleanup(self.server_close)
+        test.addCleanup(self.shutdown)
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+
+class Targets(OneNode):
+    def test_the_target_is_refused_as_the_source_and_its_namesake_is_not(self) -> None:
+        other = self.enterContext(Cluster(regions="eu,us", nodes=1, partitions=4))
+        write(other, fill(5))
+        other.cut("eu", "us")
+        for port in other.port("eu-1"), other.cluster_port("eu-1"), other.port("us-1"):
+            for words in ("--replace",), ("--follow", "--dry-run"):
+                url = Proxy(self, port).url
+                said = self.atoll(other, "import", url, "--region", "eu", "--yes", *words, status=1)[1]
+                self.assertIn("found the target itself", said)
+        self.cut_over(self.following(f"redis://127.0.0.1:{other.port('eu-1')}"))
+        self.assertEqual(len(self.held()), 5)
+
+    def test_an_address_that_comes_to_lead_to_the_target_stops_the_import(self) -> None:
+        def disguise(data: bytes) -> bytes:
+            return data.replace(b"atoll_version:", b"proxy_version:").replace(b"ready:", b"proxy:")
+
+        for edit_reply in bytes, disguise:
+            self.flush()
+            server = self.redis()
+            server.run(*fill(5))
+            proxy = Proxy(self, server.port, edit_reply=edit_reply)
+            follower = self.following(proxy.url)
+            proxy.target = self.cluster.port("eu-1")
+            server.kill()
+            wait_until("it reconnects", lambda: follower.process.poll() is not None or "may have lost" in follower.said)
+            self.assertIsNotNone(follower.process.poll(), follower.said)
+            self.assert_stops(follower, "the target itself")
+
+    def test_a_server_and_its_file_are_imported_into_another_database(self) -> None:
+        server = self.redis()
+        server.run(("MSET", "a", 1, "b", 2, "c", 3), ("SELECT", 3), ("MSET", "a3", 4, "atoll:topology:x", 5))
+        for source in server.url + "/0", server.save():
+            self.flush()
+            self.imported(source, "--database", "0:3", "--prefix", "a", "--prefix", "b")
+            self.assertEqual(set(self.held()), {(3, b"a"), (3, b"b")})
+        for words in (), ("--follow", "--yes"):
+            self.assertIn("atoll:topology:x", self.imported(server.url, "--database", "3:0", *words, status=1))
 
 
 class Completeness(OneNode):
     def proxy(self, server, edit):
-        proxy = Proxy(server.port, edit)
-        self.addCleanup(proxy.server_close)
-        self.addCleanup(proxy.shutdown)
-        return proxy.url
+        return Proxy(self, server.port, edit).url
 
     def with_event_at_scan(self, server, number, *commands):
         """Returns a URL of the server, which runs the commands just before the import's scan with this number."""

@@ -186,6 +186,31 @@ class Mirror(ImportTest):
         super().cut_over(follower if follower.process.poll() is None else self.following(*words))
         self.assertTrue(self.target.run(("MGET", *names(20))) == self.source.run(("MGET", *names(20))))
 
+    # ---- Selections
+
+    def test_mapped_databases_and_several_prefixes_are_followed_and_resumed(self) -> None:
+        self.open(*every_encoding(), *fill(20), ("SELECT", 3), *fill(5))
+        self.target.run(("SET", "key:1", "stays"), ("SELECT", 3), ("SET", "other", "stays"))
+        expected, prefixes = self.held(), ("--prefix", "key:", "--prefix", "large")
+        words = (*prefixes, "--database", "0:3", "--database", "3:15")
+        self.following(*words).close()
+        self.assert_stops(self.follow(*prefixes, "--database", "0:15", "--database", "3", "--allow-mass-deletion"),
+                          "(database 0 into 3, 3 into 15)", "Pass the same options")
+        self.source.run(("DEL", "key:2"))
+        follower = self.following(*words)
+        self.source.run(("LPOP", "large list"), ("SET", "other", 1), ("SELECT", 3), ("DEL", "key:3"),
+                        ("SELECT", 15), ("SET", "key:9", 1))
+        super().cut_over(follower)
+        for (database, key), value in content(self.source.port, (0, 3)).items():
+            if key.startswith((b"key:", b"large")):
+                expected[15 if database else 3, key] = value
+        self.assert_same(content(self.target.port), expected)
+
+    def test_surplus_keys_are_found_in_all_pages_of_a_whole_database(self) -> None:
+        self.open(("SELECT", 3), *fill(5))
+        self.target.run(("SELECT", 3), *fill(5000))
+        self.cut_over(self.following("--replace", "--allow-mass-deletion"))
+
     # ---- The cut-over
 
     def test_writers_on_either_side_prevent_the_cut_over(self):
@@ -335,6 +360,19 @@ class Mirror(ImportTest):
         self.source.run(("DEL", *names(40)))
         self.assert_keeps(follower, 520)
 
+    def test_a_queue_that_drains_is_no_loss_and_hides_none(self) -> None:
+        self.open()
+        jobs = names(300, "job:")
+        for drains in (False, True):
+            self.reset(*fill(20), *fill(300, "job:"), ("RPUSH", "queue", *range(300)))
+            follower = self.following()
+            for first in (0, 100, 200) if drains else ():
+                self.source.run(("LPOP", "queue", 100), ("DEL", *jobs[first:first + 100]))
+                follower.catch_up()
+            self.assertEqual(len(self.held()), 20 if drains else 321)
+            self.source.run(("DEL", "queue", *jobs, *names(20)))
+            self.assert_keeps(follower, 10 if drains else 160)
+
     def test_keys_that_gain_or_lose_a_ttl_are_no_loss(self):
         self.open(*fill(30))
         follower = self.following()
@@ -377,7 +415,7 @@ class Mirror(ImportTest):
 class FromRedis(Mirror):
     stores, rate = (RedisStore, ClusterStore), 2000
     quick = ("unseen_changes", "writers_on", "young_keys", "mass_deletions", "shortened_ttls", "a_burst", "turnover",
-             "one_lost_key", "older_values")
+             "one_lost_key", "older_values", "mapped", "surplus", "a_queue", "an_accepted")
 
     def launch(self, *words):
         return Follower(self.command(self.target.cluster, "import", self.source.address, "--yes", *words))
@@ -416,6 +454,18 @@ class FromRedis(Mirror):
         self.assert_no_cut_over(self.follow(), "has other values for 1 key")
         self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
         self.cut_over(self.following("--allow-mass-deletion"))
+
+    def test_an_accepted_gap_leaves_the_other_guards_on(self) -> None:
+        self.open(*fill(20))
+        self.following().close()
+        self.source.fall_back(self.source.save())
+        self.source.run(("INCR", "key:1"))
+        self.assert_stops(self.follow(), "--accept-gap")
+        follower = self.following("--accept-gap")
+        self.source.kill()
+        self.source.start()
+        self.assert_stops(follower, "has other values for 1 key")
+        self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
 
     def test_a_promoted_replica_with_an_older_value_stops_the_import(self):
         self.open(("CONFIG", "SET", "repl-diskless-sync-delay", 0), *fill(40))
@@ -537,6 +587,24 @@ class Export(Mirror):
         follower.catch_up()
         self.cut_over(follower)
 
+    def test_a_gap_that_skips_a_fold_stops_a_resumed_export_only_after_a_loss(self) -> None:
+        for loses in (False, True):
+            self.open(*fill(20))
+            restore = self.prepare_fall_back()
+            self.source.run(("INCR", "key:1"))
+            self.following().close()
+            if loses:
+                restore()
+            self.fold()
+            self.source.run(("INCR", "key:2"))
+            for hours in (0, 1):
+                set_feed_hours(self.source.cluster, hours)
+            if loses:
+                self.assert_no_cut_over(self.follow(), KEEPS)
+            else:
+                self.cut_over(self.following())
+            self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
+
     def test_the_marker_of_version_0_5_is_resumed_and_guarded(self):
         self.open(*fill(40))
         for verb in ("GET", "INCR", "DEL"):
@@ -578,7 +646,7 @@ class Export(Mirror):
 
 
 class ToRedis(Export):
-    stores, quick = (ClusterStore, RedisStore), ("kills_of", "lost_disks")
+    stores, quick = (ClusterStore, RedisStore), ("kills_of", "lost_disks", "mapped")
 
 
 class BetweenClusters(Export):

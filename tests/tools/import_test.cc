@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "tools/atoll/transfer/mirror/finished_jobs.h"
 #include "tools/atoll/transfer/mirror/large_keys.h"
 #include "tools/atoll/transfer/mirror/loss_ledger.h"
 #include "tools/atoll/transfer/redis/address.h"
@@ -120,6 +121,48 @@ TEST_CASE("import: keys expire, change their TTLs and grow old, only real losses
       ledger.forgo_settlement();
       CHECK(lost_after_turnover(1) == 1);
     }
+  }
+}
+
+TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", "[tools]") {
+  uint64_t now = 3'600'000;
+  LossLedger ledger(1000, 0);
+  FinishedJobs jobs(ledger);
+  const auto queue_from = [&](int first) {
+    std::vector<FinishedJobs::Id> ids;
+    for (int id = first; id < 100; ++id) ids.push_back(FinishedJobs::id_of(std::to_string(id)));
+    jobs.note_items("queue", ids, now);
+    return ledger.balance().lost;
+  };
+  const auto lose = [&](const std::string& family, int first, int end) {
+    for (int id = first; id < end; ++id) {
+      const Key key(family + std::to_string(id));
+      REQUIRE(ledger.note(KeyHash()(key), kPermanent, kAbsent, now));
+      jobs.note_loss(key, kPermanent, now);
+    }
+    return ledger.balance().lost;
+  };
+  queue_from(0);
+  SECTION("the queue may be read before or after its jobs") {
+    CHECK(lose("job:", 0, 10) == 10);
+    CHECK(queue_from(50) == 0);
+    CHECK(lose("job:", 10, 100) == 0);
+  }
+  SECTION("a queue that vanishes excuses nothing") {
+    queue_from(100);
+    CHECK(lose("job:", 0, 100) == 100);
+  }
+  SECTION("a job excuses two more keys, of its own family") {
+    queue_from(10);
+    CHECK(lose("job:", 0, 10) == 0);
+    CHECK(lose("user:", 10, 15) == 5);
+    CHECK(lose("job:", 10, 100) == 75);
+  }
+  SECTION("old evidence excuses nothing") {
+    queue_from(50);
+    lose("job:", 0, 10);
+    now += 2 * LossLedger::kYouthMs;
+    CHECK(lose("job:", 10, 20) == 10);
   }
 }
 

@@ -72,6 +72,7 @@ Result<std::vector<std::string>> Witnesses::await_replication(uint32_t limit_ms)
   std::vector<RegionId> others;
   for (const topology::Region& region : cluster_.topology().regions)
     if (region.id != cluster_.region().id) others.push_back(region.id);
+  if (others.empty()) return std::vector<std::string>();
   const auto here = read_in({cluster_.region().id}, {}, cluster_.retry_limit_ms());
   if (!here) return here.error();
   if (const std::optional<Error>& failure = here->failures.front()) return *failure;

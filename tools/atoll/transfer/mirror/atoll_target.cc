@@ -8,9 +8,11 @@
 #include <unordered_set>
 #include <utility>
 
+#include "region/request/request_own_keys.h"
 #include "tools/atoll/transfer/cluster/eviction_check.h"
 #include "tools/atoll/transfer/cluster/load_steps.h"
 #include "tools/atoll/transfer/mirror/doubts.h"
+#include "tools/atoll/transfer/mirror/name_scan.h"
 #include "tools/atoll/transfer/mirror/named_keys.h"
 #include "tools/atoll/transfer/mirror/target.h"
 
@@ -18,7 +20,8 @@ namespace atolldb::tools::migration {
 namespace {
 
 constexpr size_t kListedAtOnce = 500, kKeysBetweenFlushes = 20'000;
-// The application waits for the listing of a cut-over, and each page of a stretched cluster crosses sites.
+// Each request to a stretched cluster crosses sites, so many requests share a round trip.
+constexpr size_t kComparedInFlight = 4096;
 constexpr uint32_t kListedPartitions = 24;
 
 class AtollTarget final : public Target {
@@ -42,7 +45,9 @@ class AtollTarget final : public Target {
     while (loader_ && !loader_->finish()) continue;
     loader_.reset();
     if (Status alive = named(cluster_.check_alive()); !alive) return alive;
-    return named(backup::check_right_to_delete(cluster_, selection().prefix, "--follow"));
+    for (const Bytes& prefix : selection_.prefixes())
+      if (Status may = named(backup::check_right_to_delete(cluster_, prefix, "--follow")); !may) return may;
+    return ok();
   }
 
   Result<std::vector<Key>> check() override {
@@ -55,7 +60,7 @@ class AtollTarget final : public Target {
   Result<std::vector<std::string>> confirm() override {
     std::vector<std::string> warnings;
     for (const topology::DatabaseSettings& one : cluster_.topology().databases)
-      if (selection_.database.value_or(one.number) == one.number && evictions_.ask(one.number))
+      if (selection_.has_database(one.number) && evictions_.ask(one.number))
         warnings.push_back("database " + std::to_string(one.number) + " of " + name_ +
                            " is a cache, so the keys that it lacks count as evicted, and not as differences");
     if (!doubts_.empty())
@@ -99,6 +104,12 @@ class AtollTarget final : public Target {
     return dumped ? visit(keys, key_ends) : named(dumped.error());
   }
 
+  Status list_names(const KeysVisitor& visit) override {
+    Status visited = ok();
+    const Status scanned = scan_names(cluster_, selection_, [&](Keys keys) { return visited = visit(keys); });
+    return visited ? named(scanned) : visited;
+  }
+
   Result<std::vector<Fingerprint>> fingerprints(Keys keys) override {
     std::vector<Fingerprint> prints(keys.size());
     const Status read = named(reader_.read(keys, [&prints](size_t index, KeyContent&& content) {
@@ -120,6 +131,13 @@ class AtollTarget final : public Target {
   }
 
   Status write(KeyContent& key) override {
+    // A name that is free in the source's database may be reserved in database 0.
+    if (region::is_own(key.key()))
+      return key.exists()
+                 ? named({Errc::refused,
+                          "the name " + backup::key_text(key.key()) +
+                              " is reserved in database 0: rename the key, or choose another database"})
+                 : ok();
     const size_t hash = KeyHash()(key.key());
     if (sent_.contains(hash) || sent_.size() >= kKeysBetweenFlushes)
       if (Status flushed = flush(); !flushed) return flushed;
@@ -167,7 +185,7 @@ class AtollTarget final : public Target {
   const backup::Arguments& arguments_;
   const backup::Selection& selection_;
   backup::Meter& meter_;
-  const NamedKeys reader_{cluster_, selection_, false};
+  const NamedKeys reader_{cluster_, selection_, false, kComparedInFlight};
   Doubts doubts_{cluster_};
   std::optional<backup::Loader> loader_;  // One loader serves from one flush() to the next.
   std::unordered_set<size_t> sent_;       // These are the hashes of the loader's keys.

@@ -45,7 +45,7 @@ Result<Census> take_census(const RedisSource& source, const CensusVisitor& visit
   auto warnings = fresh->confirm();
   if (!warnings) return warnings.error();
   // The servers do not count the keys of a prefix.
-  std::string shortfall = source.selection().prefix.empty() ? shortfall_of(*before, *after, listed) : "";
+  std::string shortfall = source.selection().has_all_names() ? shortfall_of(*before, *after, listed) : "";
   return Census{fresh->layout(), std::move(shortfall), std::move(*warnings)};
 }
 

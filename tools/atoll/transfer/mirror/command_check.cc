@@ -137,14 +137,18 @@ void warn_of_spread_databases(const backup::Arguments& arguments, RedisSource& s
 void warn_if_spread(const backup::Arguments& arguments, const std::string& evidence,
                     const std::set<uint64_t>& used, const Placement& placement) {
   std::string databases;
-  for (const uint64_t database : used)
-    if (database < kDatabases && !placement.is_whole(static_cast<uint8_t>(database)))
+  for (const uint64_t of_source : used) {
+    if (of_source >= kDatabases) continue;
+    const uint8_t database = arguments.map.target_of(static_cast<uint8_t>(of_source));
+    if (!placement.is_whole(database))
       databases += (databases.empty() ? "" : ", ") + std::to_string(database);
+  }
   if (databases.empty()) return;
   arguments.warn(
       evidence + ", but this cluster spreads database " + databases +
       " over its nodes. There, these commands fail with CROSSSLOT unless their keys share a hash tag. "
-      "A cluster that is created with --whole 0-15 has no such limit");
+      "A whole database has no such limit: import into one, as with --database 0:1, or create the cluster "
+      "with --whole 0-15");
 }
 
 }  // namespace atolldb::tools::migration

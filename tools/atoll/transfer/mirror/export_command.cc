@@ -74,6 +74,9 @@ CLI::Option* add_cut_over_options(BackupCommand& command, migration::ExportOptio
   app.add_flag("--allow-mass-deletion", options.allows_mass_deletion,
                "Overwrite and delete the copies even if the cluster may have lost writes or most keys")
       ->needs(follow);
+  app.add_flag("--accept-gap", options.accepts_gap,
+               "Resume although the cluster cannot prove that it has all its earlier writes")
+      ->needs(follow);
   return follow;
 }
 

@@ -16,7 +16,7 @@ struct ExportOptions {
   std::string rdb_path;
   rdb::Format format = rdb::Format::redis_7_0;
   std::optional<rdb::SizeForm> size_form;
-  bool drops_field_ttls = false, skips_unsupported = false, allows_mass_deletion = false;
+  bool drops_field_ttls = false, skips_unsupported = false, allows_mass_deletion = false, accepts_gap = false;
 
   std::string target;  // This is the URL of a Redis, or the topology file of a cluster.
   ServerOptions server;

@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "tools/atoll/transfer/cluster/eviction_check.h"
 #include "tools/atoll/transfer/cluster/feed_reader.h"
 #include "tools/atoll/transfer/cluster/witnesses.h"
 #include "tools/atoll/transfer/mirror/named_keys.h"
@@ -36,6 +37,7 @@ class FollowedCluster final : public Source {
   bool is_cached(KeyView key) const override {
     return cluster_.topology().cache_bytes_max(key.database()) > 0;
   }
+  bool ask_if_evicting(KeyView key) override { return evictions_.ask(key.database()); }
   Result<std::vector<uint64_t>> ends(Keys keys) override { return look_up(cluster_, keys, "read"); }
   Result<std::vector<std::string>> confirm() override { return std::vector<std::string>(); }
 
@@ -64,6 +66,7 @@ class FollowedCluster final : public Source {
       has_folded |= step.has_folded && step.reset.empty();
       if (ignored[raw(step.partition)]) return ok();
       for (const region::Change& change : step.changes) {
+        if (!selection_.has(change.piece.key)) continue;
         weight += key_weight(change.piece.key);
         backlog().add(name_of(change.piece.key));
       }
@@ -231,6 +234,7 @@ class FollowedCluster final : public Source {
   }
 
   const Cluster& cluster_;
+  backup::EvictionCheck evictions_{cluster_};
   const backup::Arguments& arguments_;
   const backup::Selection& selection_;
   const bool drops_field_ttls_;

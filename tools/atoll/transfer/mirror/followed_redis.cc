@@ -46,7 +46,7 @@ class FollowedRedis final : public Source {
     if (Status connected = redis_.connect(); !connected) return connected;
     backlog().reset(redis_.servers().size());
     for (const Server& server : redis_.servers()) {
-      auto listener = Listener::start(server, redis_.selection().prefix, backlog(), listeners_.size());
+      auto listener = Listener::start(server, redis_.selection().prefixes(), backlog(), listeners_.size());
       if (!listener) return listener.error();
       listeners_.push_back(std::move(*listener));
     }
@@ -139,7 +139,7 @@ class FollowedRedis final : public Source {
   uint64_t estimate_keys(uint64_t, uint32_t) const override { return keys_; }
 
   // Only a scan can count the keys with a prefix.
-  bool counts_quickly() const override { return redis_.selection().prefix.empty(); }
+  bool counts_quickly() const override { return redis_.selection().has_all_names(); }
 
   Result<uint64_t> count_keys(uint64_t enough, uint32_t skipped) override {
     const auto counts = [skipped](uint64_t database) {

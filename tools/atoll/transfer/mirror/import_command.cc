@@ -41,11 +41,15 @@ std::vector<CLI::Option*> add_server_options(CLI::App& app, migration::ImportOpt
       app.add_flag("--allow-mass-deletion", options.allows_mass_deletion,
                    "Overwrite and delete the copies even if the server may have lost writes or most keys")
           ->needs(follow);
+  CLI::Option* const gap =
+      app.add_flag("--accept-gap", options.accepts_gap,
+                   "Resume although the server cannot prove that it has all its earlier writes")
+          ->needs(follow);
   CLI::Option* const eviction =
       app.add_flag("--allow-eviction", options.allows_eviction,
                    "Read a key even if the reply may take the server beyond its maxmemory");
   std::vector<CLI::Option*> all = add_connection_options(app, options.server);
-  all.insert(all.begin(), {follow, check, deletion, eviction});
+  all.insert(all.begin(), {follow, check, deletion, gap, eviction});
   return all;
 }
 

@@ -12,7 +12,7 @@ namespace atolldb::tools::migration {
 
 struct ImportOptions {
   bool skips_unsupported = false, follows = false, checks_commands = false;
-  bool allows_mass_deletion = false, allows_eviction = false;
+  bool allows_mass_deletion = false, allows_eviction = false, accepts_gap = false;
   ServerOptions server;
 };
 

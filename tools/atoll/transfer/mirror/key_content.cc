@@ -51,7 +51,13 @@ void KeyContent::note(const crdt::Piece& piece) {
   outline_.until_ms = piece.until_ms;
   outline_.items += piece.items.size();
   fingerprint_.add(piece);
+  const bool is_list = piece.kind == crdt::Piece::Kind::list;
+  const bool may_be_queue =
+      (is_list || piece.kind == crdt::Piece::Kind::zset) && outline_.items <= FinishedJobs::kQueuedMax;
+  if (!may_be_queue) item_ids_.clear();
   for (const crdt::PieceItem& item : piece.items) {
+    if (may_be_queue)
+      item_ids_.push_back(FinishedJobs::id_of(is_list ? item.values.front().value : item.name));
     if (item.until_ms != 0) outline_.earliest_field_ms = std::min(outline_.earliest_field_ms, item.until_ms);
     if (!item.values.empty()) siblings_ += item.values.size() - 1;
     has_unfit_score_ |= piece.kind == crdt::Piece::Kind::zset && !parse_score(item.values.front().value);
@@ -90,9 +96,11 @@ Status KeyContent::reject(const std::string& reason, bool skips, const char* rem
 
 Status KeyContent::drain(const std::function<Status(crdt::Piece&&)>& visit) {
   if (first_.items.empty()) return ok();
+  first_.key.move_to(key_.database());
   if (Status visited = visit(std::exchange(first_, {})); !visited) return visited;
-  return further_.drain([&visit](BytesView bytes) -> Status {
+  return further_.drain([&](BytesView bytes) -> Status {
     auto piece = region::decode_piece(bytes);
+    if (piece) piece->key.move_to(key_.database());
     return piece ? visit(std::move(*piece)) : piece.error();
   });
 }

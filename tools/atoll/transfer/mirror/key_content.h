@@ -6,6 +6,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "region/rdb/file_writer.h"
@@ -14,6 +15,7 @@
 #include "tools/atoll/transfer/files/file.h"
 #include "tools/atoll/transfer/files/json_writer.h"
 #include "tools/atoll/transfer/mirror/fingerprint.h"
+#include "tools/atoll/transfer/mirror/finished_jobs.h"
 
 namespace atolldb::tools::migration {
 
@@ -36,6 +38,7 @@ class KeyContent {
   bool needs_size_form() const { return !disputed_entry_.empty(); }
 
   const Key& key() const { return key_; }
+  void move_to(uint8_t database) { key_.move_to(database); }
   bool exists() const { return outline_.items > 0; }
   const rdb::Outline& outline() const { return outline_; }
   // Returns at least the size of the key's payload, unless the key is a stream.
@@ -45,6 +48,8 @@ class KeyContent {
   // After fit_to_redis(), a stream has this payload in place of its pieces.
   const Bytes& stream_payload() const { return stream_payload_; }
 
+  // Returns the ids of the items of a list or a sorted set, unless there are too many.
+  std::vector<FinishedJobs::Id> take_item_ids() { return std::exchange(item_ids_, {}); }
   // Each of these two consumes the pieces.
   Status drain(const std::function<Status(crdt::Piece&&)>& visit);
   Result<Bytes> drain_to_payload(rdb::SizeForm form = rdb::SizeForm::padded);
@@ -60,6 +65,7 @@ class KeyContent {
   uint64_t bytes_ = 0, siblings_ = 0;
   Fingerprint fingerprint_;
   Omissions omissions_;
+  std::vector<FinishedJobs::Id> item_ids_;
   crdt::Piece first_;
   backup::Spool further_;
   Bytes stream_payload_;

@@ -76,7 +76,7 @@ Result<std::string> LossGuard::check(const Compare& compare) {
     }
   }
   origin_ = Origin::own;
-  is_prompted_ = false;
+  is_prompted_ = accepts_gap_ = false;
   if (Status renewed = renew_bookmark(); !renewed) return renewed.error();
   return warning;
 }
@@ -120,14 +120,17 @@ Result<std::string> LossGuard::require_continuity(const History& history, const 
     if (!whole) return whole.error();
     return whole->is_continuous ? std::string() : doubt + "As confirmed, its data replaces the copy.";
   }
+  if (accepts_gap_) return doubt + "Because of --accept-gap, its data replaces the copy.";
   const auto different = compare();
   if (!different) return different.error();
   if (different->count == 0)
     return doubt +
            "No copied key differs. Keys that only the source has are copied, and may include keys that "
            "clients had deleted.";
-  return {Errc::refused, doubt + "It lacks or has other values for " + counted(different->count, "key") +
-                             " of the copy:" + different->lines + "\n" + advice_};
+  return {Errc::refused,
+          doubt + "It lacks or has other values for " + counted(different->count, "key") +
+              " of the copy:" + different->lines + "\n" + advice_ +
+              " If clients have made these changes, --accept-gap is enough, and keeps the other safeguards."};
 }
 
 Status LossGuard::renew_bookmark() {
@@ -149,7 +152,8 @@ Status LossGuard::admit() {
         count_source(balance.kept + balance.replaced, balance.lost + balance.doomed + balance.replaced);
     if (!remaining) return remaining.error();
     // New keys do not make up for the keys that they have evicted.
-    const auto evicted = balance.replaced > 0 ? source_.count_evictions() : uint64_t{0};
+    const auto evicted =
+        balance.replaced > 0 && !expects_evictions_ ? source_.count_evictions() : uint64_t{0};
     if (!evicted) return evicted.error();
     if (*evicted > 0) ledger_.forgo_settlement();
     const uint64_t replaced = std::min(balance.replaced, excess(balance.lost, *evicted));

@@ -5,8 +5,8 @@
 //   that the source still has all its earlier writes. Otherwise a client's write looks like an older disk.
 // - No loss of most keys is followed, whether flushes, evictions, deletions or shortened TTLs have caused it.
 //
-// A key that expires at the time with which it was copied is no loss. Neither rule covers the keys of a
-// database that a cluster on either side has declared a cache.
+// A key that expires at the time with which it was copied is no loss, and neither is a finished job. Neither
+// rule covers the keys of a database that a cluster on either side has declared a cache.
 
 #include <algorithm>
 #include <cstdint>
@@ -64,6 +64,10 @@ class LossGuard {
   void confirm(const Overlap& overlap);
   // Takes over the keys and the bookmark that the claim has found.
   void inherit(Consent consent);
+  // The first check() needs no proof that the source has its earlier writes. A proven loss still fails.
+  void accept_gap() { accepts_gap_ = true; }
+  // The source is a full cache, so new keys make up for the keys that they evict.
+  void expect_evictions() { expects_evictions_ = true; }
 
   // Must precede any write after changes may have been missed. Applies the rules to all keys of the target.
   // `compare` returns the target's keys that differ at the source. The result is a warning, or is empty.
@@ -73,7 +77,12 @@ class LossGuard {
   Status cover_writes() { return source_.bookmark() == bookmark_ ? claim_.check() : renew_bookmark(); }
   // Takes the ends of a key before and after its copy.
   void note(KeyView key, uint64_t before, uint64_t after, uint64_t now_ms) {
-    if (!allows_all_ && covers(key)) ledger_.note(KeyHash()(key), before, after, now_ms);
+    if (!allows_all_ && covers(key) && ledger_.note(KeyHash()(key), before, after, now_ms))
+      jobs_.note_loss(key, before, now_ms);
+  }
+  // Takes each key that is read for a copy, even if the target has the same content.
+  void note_items(KeyContent& key) {
+    if (!allows_all_) jobs_.note_items(key.key(), key.take_item_ids(), wall_now_ms());
   }
   // Must precede the deletions, and the copies that cut lives short. Fails if the copy would have lost more
   // keys than it keeps.
@@ -100,6 +109,8 @@ class LossGuard {
   const bool allows_all_;
   const std::string advice_;
   LossLedger ledger_{0, 0};
+  FinishedJobs jobs_{ledger_};
+  bool accepts_gap_ = false, expects_evictions_ = false;
   Origin origin_ = Origin::own;
   Bytes bookmark_;
   bool is_prompted_ = false;  // The operator's consent has replaced the claim's bookmark for the next check.

@@ -26,19 +26,26 @@ void LossLedger::begin_following(uint64_t now_ms) {
   has_young_keys_ = kept_ >= kLostKeysMin;
 }
 
-void LossLedger::note(size_t key_hash, uint64_t before, uint64_t after, uint64_t now_ms) {
+bool LossLedger::note(size_t key_hash, uint64_t before, uint64_t after, uint64_t now_ms) {
   advance(now_ms);
   if (const auto watched = watched_.find(key_hash); watched != watched_.end()) {
     if (!change_watched(watched->second, after, now_ms)) watched_.erase(watched);
   } else if (!lasts(before, now_ms)) {
     if (lasts(after, now_ms)) add_key(key_hash, after, now_ms);
   } else if (is_cut_short(before, after, now_ms)) {
+    const bool counts = confirmed_ == 0;
     lose_key(key_hash, before, after);
+    return counts;
   } else if (before != kPermanent && after == kPermanent && account_of(after).lost > 0) {
     // The key makes up for a key of its new kind, and is missing from its old kind instead.
     --account_of(after).lost;
     count_loss(before);
   }
+  return false;
+}
+
+void LossLedger::excuse(uint64_t keys, bool are_permanent) {
+  reduce(account_of(are_permanent ? kPermanent : kAbsent).lost, keys);
 }
 
 void LossLedger::add_key(size_t key_hash, uint64_t end, uint64_t now_ms) {

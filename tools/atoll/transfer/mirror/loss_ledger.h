@@ -47,7 +47,10 @@ class LossLedger {
   // Ends the confirmation. From now on new keys are young, if enough keys exist to show an accident.
   void begin_following(uint64_t now_ms);
   void forgo_settlement() { is_settled_ = true; }
-  void note(size_t key_hash, uint64_t before, uint64_t after, uint64_t now_ms);
+  // Returns whether the key has been counted as lost.
+  bool note(size_t key_hash, uint64_t before, uint64_t after, uint64_t now_ms);
+  // Takes back so many losses of keys without a TTL, or with one.
+  void excuse(uint64_t keys, bool are_permanent);
   // Whether the key is young, or has been counted as lost.
   bool is_watched(size_t key_hash) const { return watched_.contains(key_hash); }
   void advance(uint64_t now_ms);

@@ -8,6 +8,8 @@ namespace {
 
 constexpr size_t kBatchKeysMax = 1000, kLossesMax = 20'000;
 constexpr uint64_t kBatchBytes = 4U << 20, kLossBytes = 16U << 20;
+// The application waits for a comparison, and each batch costs a round trip to the target.
+constexpr size_t kComparedKeysMax = 4 * kBatchKeysMax;
 
 Source::Purpose purpose_of(const Mirror::Pass& pass) {
   return pass.action == Mirror::Action::compare ? Source::Purpose::compare : Source::Purpose::copy;
@@ -39,14 +41,14 @@ Status Mirror::pass_keys(Keys keys, const Pass& pass) {
 Status Mirror::pass_parts(uint32_t first, uint32_t end, const Pass& pass) {
   Batch batch{pass};
   const auto visit = [&](KeyContent&& key) { return add(batch, std::move(key)); };
-  Status status = source_.read_parts(first, end, purpose_of(pass), visit, [&] { return finish(batch); });
+  Status status = source_.read_parts(first, end, purpose_of(pass), visit, [&] { return pause(batch); });
   if (status) status = finish(batch);
   return status ? target_.flush() : status;
 }
 
 Status Mirror::find_surplus(const std::vector<bool>& parts,
                             const std::function<Status(Keys, size_t listed)>& visit) {
-  return target_.list([&](Keys listed, std::span<const uint64_t>) -> Status {
+  return target_.list_names([&](Keys listed) -> Status {
     std::vector<Key> keys, surplus;
     for (const Key& key : listed)
       if (parts[source_.part_of(key)]) keys.push_back(key);
@@ -60,12 +62,20 @@ Status Mirror::find_surplus(const std::vector<bool>& parts,
 
 // A comparison writes nothing, so it may pause although the source has read ahead.
 Status Mirror::add(Batch& batch, KeyContent&& key) {
-  if (key.key() == claim_.key()) return ok();
+  if (key.key() == claim_.key()) return claim_.check_not_echoed(key);
   if (Status fitted = target_.fit(key); !fitted) return fitted;
   batch.pass.seen(key);
+  const bool compares = batch.pass.action == Action::compare;
+  if (!compares) guard_.note_items(key);
   batch.read.add(std::move(key));
-  if (batch.read.keys.size() < kBatchKeysMax && batch.read.bytes < kBatchBytes) return ok();
-  return batch.pass.action == Action::compare ? finish(batch) : handle_read(batch);
+  const size_t keys = batch.read.keys.size();
+  if (keys >= (compares ? kComparedKeysMax : kBatchKeysMax) || batch.read.bytes >= kBatchBytes)
+    return compares ? finish(batch) : handle_read(batch);
+  return keys % kBatchKeysMax == 0 ? pause(batch) : ok();
+}
+
+Status Mirror::pause(Batch& batch) {
+  return batch.pass.action == Action::compare ? batch.pass.pause() : finish(batch);
 }
 
 Status Mirror::handle_read(Batch& batch) {
@@ -115,7 +125,7 @@ Result<std::vector<uint64_t>> Mirror::choose(std::vector<KeyContent>& contents, 
     const bool is_evicted = pass.action == Action::compare && (*held)[i].end() == kAbsent &&
                             all[i].exists() && target_.ask_if_evicting(keys[i]);
     const bool differs = !is_evicted && differ(all[i].fingerprint(), (*held)[i], pass.action);
-    if (differs) pass.different(keys[i]);
+    if (differs) pass.different(all[i]);
     if (pass.action == Action::compare || (pass.action == Action::repair && !differs)) continue;
     ends.push_back((*held)[i].end());
     contents.push_back(std::move(all[i]));

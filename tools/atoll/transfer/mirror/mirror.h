@@ -1,7 +1,8 @@
 #pragma once
 // Copies keys from the source to the target, or compares them, in memory that does not depend on the number
 // of keys. No command is replayed, so copying a key again is harmless. All content that has been
-// read is written before a pass pauses or ends, so the content that was read last is also written last.
+// read for a copy is written before a pass pauses or ends, so the content that was read last is also written
+// last.
 //
 // Deletions, and copies that cut a key's life short, are held back as long as possible. The LossGuard then
 // judges them together with the new keys.
@@ -27,7 +28,7 @@ class Mirror {
   struct Pass {
     Action action = Action::write;
     std::function<void(const KeyContent&)> seen = [](const KeyContent&) {};
-    std::function<void(const Key&)> different = [](const Key&) {};
+    std::function<void(const KeyContent&)> different = [](const KeyContent&) {};
     // A pass over parts calls this function now and then. It may use the mirror, and its error ends the pass.
     std::function<Status()> pause = [] { return ok(); };
   };
@@ -60,6 +61,7 @@ class Mirror {
   Status add(Batch& batch, KeyContent&& key);
   Status handle_read(Batch& batch);
   Status write_losses(Batch& batch);
+  Status pause(Batch& batch);
   Status finish(Batch& batch);
   // Drops the contents that need no write. Returns the target's end of each remaining key.
   Result<std::vector<uint64_t>> choose(std::vector<KeyContent>& contents, const Pass& pass);

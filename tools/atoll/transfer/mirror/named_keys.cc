@@ -11,7 +11,7 @@ namespace {
 // Each read of a large key takes one of the 64 snapshots that a node keeps.
 constexpr size_t kNamedReadsMax = 56;
 constexpr uint32_t kNamedAttemptsMax = 5;
-constexpr size_t kSmallReadsMax = 500, kSmallReadsStep = 8, kPostponedReadsMax = 8;
+constexpr size_t kSmallReadsStep = 8, kPostponedReadsMax = 8;
 constexpr size_t kLightPageBytes = 16U << 10;
 
 bool is_heavy_page(const region::Response& response) {
@@ -48,7 +48,7 @@ Status NamedKeys::read(std::span<const Key> keys, const Visitor& visit) const {
                   const bool has_snapshot = response.found;
                   window_ = has_snapshot || is_heavy_page(response)
                                 ? kNamedReadsMax
-                                : std::min(window_ + kSmallReadsStep, kSmallReadsMax);
+                                : std::min(window_ + kSmallReadsStep, window_max_);
                   if (!has_snapshot) return take(one, response);
                   postponed.push_back(one->index);
                   return ok();

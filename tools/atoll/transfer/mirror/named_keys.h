@@ -17,8 +17,13 @@ class NamedKeys {
   // `index` is the key's position among the keys that were asked for.
   using Visitor = std::function<Status(size_t index, KeyContent&&)>;
 
-  NamedKeys(const Cluster& cluster, backup::Selection selection, bool drops_field_ttls)
-      : cluster_(cluster), selection_(std::move(selection)), drops_field_ttls_(drops_field_ttls) {}
+  // Up to `window_max` reads are in flight, as long as the keys turn out to be small.
+  NamedKeys(const Cluster& cluster, backup::Selection selection, bool drops_field_ttls,
+            size_t window_max = 500)
+      : cluster_(cluster),
+        selection_(std::move(selection)),
+        drops_field_ttls_(drops_field_ttls),
+        window_max_(window_max) {}
 
   // Visits each key once, in any order, even if the key is absent. The keys must be selected and distinct.
   Status read(std::span<const Key> keys, const Visitor& visit) const;
@@ -40,6 +45,7 @@ class NamedKeys {
   const Cluster& cluster_;
   const backup::Selection selection_;
   const bool drops_field_ttls_;
+  const size_t window_max_;
   const std::vector<Key> routing_keys_ = backup::own_routing_keys(cluster_);
   // The number of small reads in flight is kept between calls, because its growth costs a round trip.
   mutable size_t window_ = 0;

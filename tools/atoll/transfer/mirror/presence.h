@@ -12,6 +12,7 @@
 namespace atolldb::tools::migration {
 
 using Keys = std::span<const Key>;
+using KeysVisitor = std::function<Status(Keys)>;
 
 // The clocks of both sides may differ this much. An expiry time that comes from a remaining TTL is no more
 // exact than that either.

@@ -46,7 +46,7 @@ Result<Reply> call_server(Server& server, std::initializer_list<BytesView> words
 Status check_usable(const Server& server) {
   const Info& info = server.info();
   const std::string name = server.address().text();
-  if (!info.text("atoll_version").empty() || !info.text("ready").empty())
+  if (info.is_of_atoll())
     return {Errc::invalid, "found a node of Atoll at " + name +
                                ", expected Redis: to export into another cluster, pass its topology file"};
   if (info.is_replica())
@@ -101,13 +101,19 @@ class RedisTarget final : public Target {
   Result<std::vector<uint64_t>> ends(Keys keys) override { return look_up(redis_, keys); }
 
   Status list(const PageVisitor& visit) override {
+    return list_names([&](Keys keys) -> Status {
+      const auto found = ends(keys);
+      return found ? visit(keys, *found) : found.error();
+    });
+  }
+
+  Status list_names(const KeysVisitor& visit) override {
     return redis_.scan([&](uint64_t database, Names names) -> Status {
       if (database >= kDatabases) return ok();
       std::vector<Key> keys;
       for (const BytesView name : std::set<BytesView>(names.begin(), names.end()))
         keys.emplace_back(Bytes(name), static_cast<uint8_t>(database));
-      const auto found = ends(keys);
-      return found ? visit(keys, *found) : found.error();
+      return visit(keys);
     });
   }
 
@@ -304,7 +310,7 @@ class RedisTarget final : public Target {
 
 Result<std::unique_ptr<Target>> open_redis(const backup::Arguments& arguments, const ExportOptions& options) {
   auto redis = open_server(arguments.command, options.target, options.server,
-                           {.selection = arguments.selection, .may_evict = true});
+                           {.selection = arguments.target_selection(), .may_evict = true});
   if (!redis) return redis.error();
   return std::unique_ptr<Target>(std::make_unique<RedisTarget>(std::move(*redis), options));
 }

@@ -64,6 +64,7 @@ Status export_lines(const Arguments& arguments, Meter& meter, bool whole_strings
   bool has_keys = false;
   const LineVisitor visit = [&](Line&& line) {
     has_keys |= line.is_shown();
+    arguments.map.move_to_target(line.piece.key);
     return print(std::move(line));
   };
   Status exported = arguments.path.empty() ? export_cluster(arguments, meter, whole_strings, visit)

@@ -72,22 +72,28 @@ void report_cut_over(const backup::Arguments& arguments, const Target& target, c
             << "\n";
 }
 
-Status export_to(Target& target, const Cluster& cluster, const backup::Arguments& arguments,
+Status export_to(Target& real, const Cluster& cluster, const backup::Arguments& arguments,
                  const ExportOptions& options) {
+  const auto mapped = map_databases(real, arguments.map);
+  Target& target = *mapped;
   backup::Meter meter("copying", arguments.rate, backup::Meter::Shown::no);
   const auto source = follow_cluster(cluster, arguments, target.selection(), options.drops_field_ttls, meter);
   if (Status checked = check_source_has_keys(arguments, *source, target); !checked)
     return backup::unwritten(checked.error());
   for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
+  std::cerr << "atoll export: " + target.name() + " will be kept equal to " + target.selection().text() +
+                   " of cluster " + cluster.topology().cluster + arguments.map.text(target.selection()) +
+                   "\n";
   const std::string deed = "export that " + target.name() + " follows";
   backup::record_deed(cluster, arguments.selection, audit::Kind::exported, "start of an " + deed, ok());
-  Claim claim = Claim::of_export(cluster, target);
+  Claim claim = Claim::of_export(cluster, real, arguments.map);
   LossGuard guard(
       *source, target, claim, options.allows_mass_deletion,
       "The export stops, so that the target keeps the keys that the source has lost.\nIf the "
       "loss is an accident, save the target's data now, "
       "because the target may have the only copy. If the source's data is right, run the export again "
       "with --allow-mass-deletion.");
+  if (options.accepts_gap) guard.accept_gap();
   const auto compared = Following{arguments,
                                   *source,
                                   target,
@@ -120,8 +126,9 @@ Status run_live_export(const backup::Arguments& arguments, const ExportOptions& 
   const auto other = connect_to_target(options, *source);
   if (!other) return backup::unwritten(other.error());
   backup::Meter unlimited("writing", 0, backup::Meter::Shown::no);
-  const auto target =
-      open_cluster(*other, "the cluster of " + options.target, arguments, arguments.selection, unlimited);
+  const backup::Selection selection = arguments.target_selection();
+  const auto target = open_cluster(*other, "cluster " + other->topology().cluster + " of " + options.target,
+                                   arguments, selection, unlimited);
   return export_to(*target, *source, arguments, options);
 }
 

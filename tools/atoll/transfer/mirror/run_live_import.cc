@@ -11,6 +11,7 @@
 #include "tools/atoll/transfer/cluster/eviction_check.h"
 #include "tools/atoll/transfer/mirror/census.h"
 #include "tools/atoll/transfer/mirror/imports.h"
+#include "tools/atoll/transfer/mirror/own_source.h"
 #include "tools/atoll/transfer/mirror/session.h"
 #include "tools/atoll/transfer/redis/listener.h"
 #include "topology/databases.h"
@@ -38,8 +39,7 @@ void warn_of_eviction(const backup::Arguments& arguments, RedisSource& source,
   if (limit == 0) return;
   const auto keyspace = source.ask_keyspace();
   for (uint8_t database = 0; keyspace && database < kDatabases; ++database) {
-    if (!keyspace->contains(database) || target.cache_bytes_max(database) > 0 ||
-        source.selection().database.value_or(database) != database)
+    if (!keyspace->contains(arguments.map.source_of(database)) || target.cache_bytes_max(database) > 0)
       continue;
     const uint64_t shares = target.placement.is_whole(database) ? 1 : target.placement.partitions;
     arguments.warn(
@@ -88,8 +88,11 @@ class LiveImport {
     backup::Meter meter("copying", arguments_.rate, backup::Meter::Shown::no);
     Findings skipped;
     const auto source = follow_redis(source_, cluster_, options_.skips_unsupported ? &skipped : nullptr);
-    const auto target = open_cluster(cluster_, "the cluster", arguments_, source_.selection(), meter);
-    Claim claim = Claim::of_import(*target);
+    const backup::Selection selection = arguments_.map.in_target(source_.selection());
+    const auto real =
+        open_cluster(cluster_, "cluster " + cluster_.topology().cluster, arguments_, selection, meter);
+    const auto target = map_databases(*real, arguments_.map);
+    Claim claim = Claim::of_import(*real, arguments_.map);
     LossGuard guard(*source, *target, claim, options_.allows_mass_deletion,
                     "The import stops, so that Atoll keeps the keys that Redis has lost.\n"
                     "If the loss is an accident, take a backup of the cluster now. If the source's data is "
@@ -102,6 +105,9 @@ class LiveImport {
     const std::string deed = "import that follows " + source_.name();
     backup::record_deed(cluster_, source_.selection(), audit::Kind::imported, "start of an " + deed, ok());
     guard.confirm(*overlap);
+    if (options_.accepts_gap) guard.accept_gap();
+    // A supervisor may be repeating an import that the first evictions have stopped.
+    if (source_.has_evicted() && !(overlap->is_occupied && arguments_.yes)) guard.expect_evictions();
     const Consent consent = arguments_.yes ? Consent::yes : Consent::prompt;
     const auto outcome = Following{arguments_, *source, *target, guard, meter, claim, consent}.run();
     backup::record_deed(cluster_, source_.selection(), audit::Kind::imported,
@@ -113,7 +119,7 @@ class LiveImport {
     backup::JsonObject object(json);
     object.text("state", "done").number("keys", outcome->tally.keys).number("skipped", skipped.keys());
     object.flag("replicated", replicated).close();
-    const std::string text = "the cluster equals " + source_.name() + " in " +
+    const std::string text = target->name() + " equals " + source_.name() + " in " +
                              counted(outcome->tally.keys, "key") + "; switch your application to Atoll now";
     std::cout << (arguments_.json ? json : text) << "\n";
     return ok();
@@ -144,7 +150,8 @@ class LiveImport {
   Status find_missing(RedisSource& fresh, uint64_t database, Names names, KeyList& missing) {
     std::vector<Key> keys;
     for (const Bytes& name : names)
-      keys.emplace_back(name, static_cast<uint8_t>(std::min<uint64_t>(database, kDatabases)));
+      keys.emplace_back(name, database < kDatabases ? arguments_.map.target_of(static_cast<uint8_t>(database))
+                                                    : kDatabases);
     const auto ends = look_up(cluster_, keys, "compare");
     if (!ends) return ends.error();
     std::vector<Bytes> absent;
@@ -248,7 +255,8 @@ class LiveImport {
     Backlog backlog;
     backlog.reset(1);
     for (const Server& server : source_.servers())
-      if (const auto listener = Listener::start(server, source_.selection().prefix, backlog, 0); !listener)
+      if (const auto listener = Listener::start(server, source_.selection().prefixes(), backlog, 0);
+          !listener)
         return listener.error();
     return ok();
   }
@@ -257,7 +265,8 @@ class LiveImport {
     const backup::Selection& selection = source_.selection();
     Status status = check_tracking();
     if (status) status = cluster_.check_versions();
-    if (status) status = backup::check_right_to_delete(cluster_, selection.prefix, "--follow");
+    for (const Bytes& prefix : selection.prefixes())
+      if (status) status = backup::check_right_to_delete(cluster_, prefix, "--follow");
     if (status)
       status = walk([&survey](backup::Line&& line) {
         survey.add(line);
@@ -270,9 +279,9 @@ class LiveImport {
     auto overlap = guard.find_overlap();
     if (!overlap) return overlap;
     if (!arguments_.json)
-      std::cout << selection.text() << " of cluster " << cluster_.topology().cluster
-                << " will be kept equal to " << source_.name() << ", which has "
-                << counted(survey.keys(), "key") << "\n";
+      std::cout << arguments_.map.in_target(selection).text() << " of cluster " << cluster_.topology().cluster
+                << " will be kept equal to " << source_.name() << arguments_.map.text(selection)
+                << ", which has " << counted(survey.keys(), "key") << "\n";
     const std::string threat =
         "the keys that the cluster has now will be overwritten, even with older values, or deleted if the "
         "source lacks them; " +
@@ -323,6 +332,8 @@ Status run_live_import(const backup::Arguments& arguments, const ImportOptions& 
   warn_of_servers(arguments, *source);
   const auto cluster = arguments.connect();
   if (!cluster) return backup::unwritten(cluster.error());
+  if (Status other = source->connect_with(refuse_nodes_of(*cluster)); !other)
+    return backup::unwritten(other.error());
   warn_of_spread_databases(arguments, *source, cluster->topology().placement);
   warn_of_eviction(arguments, *source, cluster->topology());
   LiveImport live(arguments, options, *source, *cluster);

@@ -45,8 +45,7 @@ class RdbImport {
 
   bool selects(const rdb::Entry& entry) const {
     const backup::Selection& selection = arguments_.selection;
-    return entry.name.starts_with(selection.prefix) &&
-           (!selection.database || *selection.database == entry.database);
+    return selection.has_name(entry.name) && selection.has_database(entry.database);
   }
 
   void note_database(const crdt::Piece& piece) {

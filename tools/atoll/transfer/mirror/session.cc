@@ -25,17 +25,6 @@ constexpr int64_t kRestPerComparison = 9;
 constexpr Duration kComparisonRestMin = Duration::seconds(10);
 constexpr size_t kSuspectsMax = 1000;
 
-// Returns some of the target's selected keys, unless it has none.
-Result<KeyList> sample_keys(Target& target) {
-  KeyList found;
-  const Status listed = target.list([&](Keys keys, std::span<const uint64_t>) -> Status {
-    for (const Key& key : keys) found.add(key);
-    return found.count == 0 ? ok() : Error();
-  });
-  if (!listed && found.count == 0) return listed.error();
-  return found;
-}
-
 }  // namespace
 
 Result<Comparison> Following::run() {
@@ -73,14 +62,21 @@ Status Following::tolerate(const Error& trouble) {
 Result<Session> Session::begin(Following& following) {
   if (Status connected = following.target.connect(); !connected) return connected.error();
   if (Status started = following.source.start(following.console); !started) return started.error();
-  const auto keys = sample_keys(following.target);
-  if (!keys) return keys.error();
+  if (!following.has_claimed) {
+    const auto warnings = following.claim.check_other_maps();
+    if (!warnings) return warnings.error();
+    for (const std::string& warning : *warnings) following.console.say("warning: " + warning);
+  }
   const bool replaces = !following.has_claimed && following.consent != Consent::none;
-  if (Status claimed = following.claim.acquire(*keys, replaces, following.source.bookmark()); !claimed)
-    return claimed.error();
+  const auto was_empty = following.claim.acquire(replaces, following.source.bookmark());
+  if (!was_empty) return was_empty.error();
   if (!std::exchange(following.has_claimed, true)) following.guard.inherit(following.consent);
-  if (keys->count == 0) following.guard.confirm({});
-  return Session(following, keys->count == 0);
+  if (*was_empty) following.guard.confirm({});
+  // A proxy may hide that both sides are one, but then the source shows the claim.
+  const Key marker(following.claim.key());
+  if (Status distinct = following.mirror.pass_keys({&marker, 1}, {Action::compare}); !distinct)
+    return distinct.error();
+  return Session(following, *was_empty);
 }
 
 Session::Session(Following& following, bool is_target_empty)
@@ -173,9 +169,12 @@ Status Session::copy_keys(Keys keys) {
     large.push_back(shared_.source.name_of(key.key()));
   };
   // A source also reports the removal of expired data, so only a difference proves that a client has written.
-  const auto object = [this](const Key& key) {
-    cut_over_.obstacle = "clients are still writing to " + shared_.source.name() +
-                         ", for example to the key " + backup::key_text(key);
+  std::vector<Key> removed;
+  const auto object = [&](const KeyContent& key) {
+    if (key.exists())
+      note_writer(key.key());
+    else if (!shared_.source.ask_if_evicting(key.key()))
+      removed.push_back(key.key());
   };
   const Mirror::Pass pass{cut_over_.is_watching ? Action::watch : Action::write, measure, object};
   const Instant began = monotonic_now();
@@ -184,6 +183,19 @@ Status Session::copy_keys(Keys keys) {
   const double cost_ms = static_cast<double>((ended - began).as_millis()) * large_bytes / all_bytes;
   for (const Bytes& name : large)
     large_keys_.note_copy(name, Duration::millis(static_cast<int64_t>(cost_ms)), ended);
+  return removed.empty() ? ok() : judge_removals(removed);
+}
+
+void Session::note_writer(KeyView key) {
+  cut_over_.obstacle = "clients are still writing to " + shared_.source.name() + ", for example to the key " +
+                       backup::key_text(key);
+}
+
+Status Session::judge_removals(Keys keys) {
+  const auto evictions = shared_.source.count_evictions();
+  if (!evictions) return evictions.error();
+  cut_over_.removals += keys.size();
+  if (cut_over_.removals > *evictions) note_writer(keys.front());
   return ok();
 }
 
@@ -211,11 +223,11 @@ void Session::show_progress(Phase phase, uint64_t keys, uint32_t parts_done) {
 Status Session::check_losses() {
   const auto warning = shared_.guard.check([this]() -> Result<KeyList> {
     KeyList found;
-    const Mirror::Pass pass{.action = Action::compare, .different = [&](const Key& key) {
-                              if (shared_.guard.covers(key)) found.add(key);
+    const Mirror::Pass pass{.action = Action::compare, .different = [&](const KeyContent& key) {
+                              if (shared_.guard.covers(key.key())) found.add(key.key());
                             }};
-    const Status listed = shared_.target.list(
-        [&](Keys keys, std::span<const uint64_t>) { return shared_.mirror.pass_keys(keys, pass); });
+    const Status listed =
+        shared_.target.list_names([&](Keys keys) { return shared_.mirror.pass_keys(keys, pass); });
     if (!listed) return listed.error();
     return found;
   });
@@ -270,6 +282,9 @@ Status Session::sweep() {
 
 Status Session::try_cut_over() {
   shared_.console.show(Phase::verifying);
+  const auto evictions = shared_.source.count_evictions();
+  if (!evictions) return evictions.error();
+  cut_over_.removals = *evictions;
   if (Status caught = catch_up(); !caught) return caught;
   cut_over_.is_watching = true;
   const Instant quiet_until = monotonic_now() + kQuietMin;
@@ -352,7 +367,8 @@ Result<KeyList> Session::compare_all() {
     is_cut_short = status && (differences.count > 0 || must_end_comparison());
     return is_cut_short ? Status(Error()) : status;
   };
-  const Mirror::Pass pass{Action::compare, count, [this](const Key& key) { suspects_.insert(key); }, pause};
+  const Mirror::Pass pass{Action::compare, count,
+                          [this](const KeyContent& key) { suspects_.insert(key.key()); }, pause};
   Status status = is_cut_short ? Error() : ok();
   while (status && end < parts()) {
     const uint32_t first = std::exchange(end, end_of_range(end));
@@ -380,7 +396,7 @@ Status Session::judge_suspects(KeyList& differences) {
   const std::vector<Key> keys(suspects_.begin(), suspects_.end());
   suspects_.clear();
   const Mirror::Pass pass{.action = Action::compare,
-                          .different = [this](const Key& key) { suspects_.insert(key); }};
+                          .different = [this](const KeyContent& key) { suspects_.insert(key.key()); }};
   if (Status compared = shared_.mirror.pass_keys(keys, pass); !compared) return compared;
   const Instant compared_at = next_check_at_ = monotonic_now();
   if (Status hurried = suspects_.empty() ? ok() : shared_.source.hurry(); !hurried) return hurried;

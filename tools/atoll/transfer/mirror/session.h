@@ -72,6 +72,8 @@ class Session {
     bool is_watching = false;  // A change now means that clients are still writing.
     std::string obstacle = {};
     Instant compares_until = {};
+    // Each key that vanishes raises this count, which must not pass the source's count of evictions.
+    uint64_t removals = 0;
   };
 
   struct Sample {
@@ -87,6 +89,9 @@ class Session {
   // Copies the changes now and then, so that a pass over all keys keeps at least half of the time.
   Status copy_changes_in_between();
   Status copy_keys(Keys keys);
+  void note_writer(KeyView key);
+  // Takes keys that have vanished during a cut-over. Even reads make a full cache evict keys.
+  Status judge_removals(Keys keys);
   void note_copied(const KeyContent& key);
   Status check_losses();
   // Copies and sweeps until no part is stale.

@@ -29,6 +29,8 @@ class Target : public Side {
 
   // Visits every selected key that exists throughout the call. The visitor may use the target.
   virtual Status list(const PageVisitor& visit) = 0;
+  // Visits the same keys without their ends, which is faster.
+  virtual Status list_names(const KeysVisitor& visit) = 0;
   virtual Result<std::vector<Fingerprint>> fingerprints(Keys keys) = 0;
   // Returns at least the first `bytes` of the string, or an empty text if the key is absent.
   virtual Result<Bytes> read_string(const Key& key, size_t bytes) = 0;
@@ -47,5 +49,8 @@ Result<std::unique_ptr<Target>> open_redis(const backup::Arguments& arguments, c
 std::unique_ptr<Target> open_cluster(const Cluster& cluster, std::string name,
                                      const backup::Arguments& arguments, const backup::Selection& selection,
                                      backup::Meter& meter);
+// Returns a view of the target that takes and returns keys with the source's database numbers.
+std::unique_ptr<Target> map_databases(Target& real, const backup::DatabaseMap& map);
+backup::Selection selection_in_source(const Target& real, const backup::DatabaseMap& map);
 
 }  // namespace atolldb::tools::migration

@@ -39,6 +39,8 @@ class Info {
     const size_t found = value.find(head), begin = found + head.size();
     return found == std::string::npos ? std::string() : value.substr(begin, value.find(',', begin) - begin);
   }
+  // Atoll shows the field "ready" even to a user who may see no other field of its own.
+  bool is_of_atoll() const { return !text("atoll_version").empty() || !text("ready").empty(); }
   bool is_replica() const { return text("role") == "slave"; }
   // Returns the first numbers of all fields that begin with the prefix, by the rest of their names.
   std::map<std::string, uint64_t> numbers(const std::string& prefix) const {

@@ -11,13 +11,13 @@ constexpr Duration kCheckEvery = Duration::millis(100);
 
 }  // namespace
 
-Result<std::unique_ptr<Listener>> Listener::start(const Server& server, const Bytes& prefix, Backlog& backlog,
+Result<std::unique_ptr<Listener>> Listener::start(const Server& server, Names prefixes, Backlog& backlog,
                                                   size_t number) {
   auto connection = Connection::open(server.address());
   if (!connection) return connection.error();
   auto listener =
       std::make_unique<Listener>(std::move(*connection), server.address().text(), backlog, number);
-  Status status = listener->subscribe(server, prefix);
+  Status status = listener->subscribe(server, prefixes);
   if (status) status = listener->check_server();
   if (!status) return status.error();
   listener->thread_ = std::thread(&Listener::run, listener.get());
@@ -29,10 +29,15 @@ Listener::~Listener() {
   if (thread_.joinable()) thread_.join();
 }
 
-Status Listener::subscribe(const Server& server, const Bytes& prefix) {
+Status Listener::subscribe(const Server& server, Names prefixes) {
   connection_.on_push([this](Reply&& notice) { take_notice(std::move(notice)); });
   connection_.queue({"HELLO", "3"});
-  connection_.queue({"CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", prefix});
+  std::vector<BytesView> tracking{"CLIENT", "TRACKING", "ON", "BCAST"};
+  for (const Bytes& prefix : prefixes) {
+    tracking.emplace_back("PREFIX");
+    tracking.emplace_back(prefix);
+  }
+  connection_.queue_words(tracking);
   connection_.queue({"INFO", "server"});
   const auto replies = connection_.run();
   if (!replies && replies.error().code == Errc::refused)

@@ -15,7 +15,7 @@ class Listener {
  public:
   // Every change that happens after this call has returned reaches the backlog, or breaks it. `number` is the
   // listener's number in the backlog.
-  static Result<std::unique_ptr<Listener>> start(const Server& server, const Bytes& prefix, Backlog& backlog,
+  static Result<std::unique_ptr<Listener>> start(const Server& server, Names prefixes, Backlog& backlog,
                                                  size_t number);
 
   Listener(Connection connection, std::string peer, Backlog& backlog, size_t number)
@@ -25,7 +25,7 @@ class Listener {
   Listener& operator=(const Listener&) = delete;
 
  private:
-  Status subscribe(const Server& server, const Bytes& prefix);
+  Status subscribe(const Server& server, Names prefixes);
   void take_notice(Reply&& notice);
   Status check_server();
   void run();

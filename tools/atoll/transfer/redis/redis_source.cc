@@ -18,17 +18,18 @@ Bytes pattern_of(BytesView prefix) {
   return pattern + "*";
 }
 
-// Returns an unused name in each slot that can hold keys with the prefix.
-std::vector<Bytes> slot_probes(const Bytes& prefix) {
+// Returns an unused name in each slot that can hold selected keys.
+std::vector<Bytes> slot_probes(const backup::Selection& selection) {
   constexpr size_t kTagsMax = 500'000;
   std::vector<Bytes> names;
   std::bitset<kSlots> has_probe;
-  for (size_t tag = 0; tag < kTagsMax && names.size() < kSlots; ++tag) {
-    const Bytes head = prefix + "{" + std::to_string(tag) + "}?";
-    const size_t slot = slot_of(head);
-    if (!has_probe[slot]) names.push_back(head);
-    has_probe[slot] = true;
-  }
+  for (const Bytes& prefix : selection.prefixes())
+    for (size_t tag = 0; tag < kTagsMax && names.size() < kSlots; ++tag) {
+      const Bytes head = prefix + "{" + std::to_string(tag) + "}?";
+      const size_t slot = slot_of(head);
+      if (!has_probe[slot]) names.push_back(head);
+      has_probe[slot] = true;
+    }
   return names;
 }
 
@@ -49,10 +50,10 @@ Status RedisSource::connect() {
   std::vector<Server> servers;
   bool has_restarted = false;
   for (const Address& address : layout->servers) {
-    Server& server = servers.emplace_back(address);
+    Server& server = servers.emplace_back(address, options_.check);
     server.retry_for(retry_limit_);
     Status status = server.connect();
-    if (status && options_.reads_keys) status = server.learn_limits(selection().prefix);
+    if (status && options_.reads_keys) status = server.learn_limits(selection().prefixes().front());
     if (!status) return status;
     for (const Server& old : servers_)
       has_restarted |= old.address().text() == address.text() && old.run_id() != server.run_id();
@@ -77,6 +78,11 @@ void RedisSource::retry_for(Duration limit) {
 
 bool RedisSource::has_exact_times() const { return std::ranges::all_of(servers_, &Server::has_exact_times); }
 
+bool RedisSource::has_evicted() const {
+  return std::ranges::any_of(servers_,
+                             [](const Server& one) { return one.info().number("evicted_keys") > 0; });
+}
+
 Status RedisSource::watch_layout() {
   const auto layout = discovery_.find();
   return layout ? layout_.check_same(*layout) : ok();
@@ -87,7 +93,7 @@ Status RedisSource::watch_layout() {
 Result<std::vector<std::string>> RedisSource::confirm() {
   if (Status confirmed = discovery_.confirm(layout_); !confirmed) return confirmed.error();
   if (!layout_.server_of_slot.empty()) {
-    const std::vector<Bytes> probes = slot_probes(selection().prefix);
+    const std::vector<Bytes> probes = slot_probes(selection());
     const Status probed = share_out(probes, [&](Server& server, std::span<const size_t> indexes) -> Status {
       const auto ttls = server.ask_ttls(0, probes, indexes);
       return ttls ? ok() : ttls.error();
@@ -109,7 +115,7 @@ Result<Keyspace> RedisSource::ask_keyspace() {
     const auto keyspace = server.ask_keyspace();
     if (!keyspace) return keyspace.error();
     for (const auto& [database, count] : *keyspace) {
-      if (selection().database && *selection().database != database) continue;
+      if (!selection().has_database(database)) continue;
       databases_.insert(database);
       all[database].keys += count.keys;
       all[database].with_ttl += count.with_ttl;
@@ -154,6 +160,7 @@ Status RedisSource::scan_database(Server& server, uint64_t database, const Names
     size_t bytes = 0;
     for (Reply& key : page[1].items) bytes += names.emplace_back(std::move(key.text)).size();
     if (!names.empty()) name_bytes = std::max(kShortKeyBytesMax, bytes / names.size());
+    std::erase_if(names, [this](const Bytes& one) { return !selection().has_name(one); });
     if (Status visited = visit(database, names); !visited) return visited;
   } while (cursor != "0");
   return ok();

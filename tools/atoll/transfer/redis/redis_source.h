@@ -25,11 +25,17 @@ class RedisSource {
     std::string primary_name;  // See Discovery::start().
     bool may_evict = false;    // See KeyReader.
     bool reads_keys = true;    // Otherwise no command is sent that only the reading of keys needs.
+    Server::Check check = {};
   };
 
   static Result<RedisSource> open(const Address& address, Options options);
   // Discovers the servers again, and opens new connections to them.
   Status connect();
+  // Connects again, and applies the check to these and all later connections.
+  Status connect_with(Server::Check check) {
+    options_.check = std::move(check);
+    return connect();
+  }
   // Returns a second view of the source, with a discovery and connections of its own.
   Result<RedisSource> reopen() const;
   // From now on, a server that does not answer is asked again for this long.
@@ -40,6 +46,8 @@ class RedisSource {
   const Layout& layout() const { return layout_; }
   std::vector<Server>& servers() { return servers_; }
   bool has_exact_times() const;
+  // Whether a server had evicted keys before the latest connect().
+  bool has_evicted() const;
   // Whether the latest connect() has found another process than before at the address of a server.
   bool has_restarted() const { return has_restarted_; }
 

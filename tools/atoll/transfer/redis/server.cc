@@ -22,6 +22,7 @@ Status Server::connect() {
   const auto reply = connection->call({"INFO"});
   if (!reply) return reply.error();
   Info fresh(reply->text);
+  if (Status checked = check_ ? check_(address_, *connection, fresh) : ok(); !checked) return checked;
   if (fresh.number("loading") != 0)
     return {Errc::unavailable, address_.text() + " is still loading its data"};
   if (!run_id().empty() && fresh.text("run_id") != run_id())

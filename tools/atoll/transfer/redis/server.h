@@ -30,8 +30,11 @@ using Keyspace = std::map<uint64_t, KeyCount>;
 class Server {
  public:
   enum class OnBreak : uint8_t { retry, fail };
+  // Judges each new connection before its first use, because an address may come to lead elsewhere.
+  using Check = std::function<Status(const Address&, Connection&, const Info&)>;
 
-  explicit Server(Address address) : address_(std::move(address)) {}
+  explicit Server(Address address, Check check = {})
+      : address_(std::move(address)), check_(std::move(check)) {}
 
   const Address& address() const { return address_; }
   // Returns the server's INFO at the time of the latest connect().
@@ -71,6 +74,7 @@ class Server {
   Result<std::vector<Reply>> ask_once(const std::function<void(Connection&)>& queue);
 
   Address address_;
+  Check check_;
   std::optional<Connection> connection_;
   Info info_{""};
   ReplyLimits limits_;

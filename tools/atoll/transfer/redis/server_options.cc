@@ -28,9 +28,11 @@ Result<RedisSource> open_server(const std::string& command, const std::string& u
   if (!address->uses_tls && !(options.tls.authorities + options.tls.certificate + options.tls.name).empty())
     return {Errc::invalid, "found options for TLS, expected a URL that begins with rediss://"};
   backup::Selection& selection = reading.selection;
-  if (address->database && selection.database && address->database != selection.database)
-    return {Errc::invalid, "found one database in the URL and another in --database, expected one"};
-  if (address->database) selection.database = address->database;
+  if (const std::optional<uint8_t> database = address->database) {
+    if (!selection.databases().all() && selection.database != database)
+      return {Errc::invalid, "found one database in the URL and another in --database, expected one"};
+    selection = backup::Selection::of(selection.prefixes(), backup::DatabaseSet().set(*database));
+  }
   reading.primary_name = options.sentinel_primary;
   return RedisSource::open(*address, std::move(reading));
 }
