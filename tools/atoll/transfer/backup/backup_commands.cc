@@ -22,7 +22,8 @@ void check_backup_target(const backup::Arguments& arguments) {
 void register_backup_inspection(CLI::App& parent, Globals& globals) {
   BackupCommand list(parent, globals, "backup list",
                      "List the backups in a folder, and the times that can be restored", backup::run_list);
-  list.app.add_option("DIR", list.arguments().path, "The folder of the backups")->required();
+  list.app.add_option("DIR", list.arguments().path, "The folder of the backups, or s3://BUCKET/FOLDER")
+      ->required();
   add_time_option(list.app, "--newer-than", list.arguments().newer_than_ms,
                   "Fail unless a complete backup has ended since this time or age, such as 15m")
       ->each([&age_ms = list.arguments().age_max_ms](const std::string& text) { age_ms = span_ms(text); });
@@ -33,14 +34,18 @@ void register_backup_inspection(CLI::App& parent, Globals& globals) {
   BackupCommand saved(parent, globals, "backup topology", "Print the topology file of the backed-up cluster",
                       backup::run_saved_topology);
   saved.app
-      .add_option("BACKUP", saved.arguments().path, "A folder of backups, one file, or - for standard input")
+      .add_option(
+          "BACKUP", saved.arguments().path,
+          "A folder of backups or one file, either local or as s3://BUCKET/PATH, or - for standard input")
       ->required();
   saved.add_decrypt_with();
 
   BackupCommand verify(parent, globals, "backup verify", "Check every byte of backups, without a cluster",
                        backup::run_verify);
   verify.app
-      .add_option("BACKUP", verify.arguments().path, "A folder of backups, one file, or - for standard input")
+      .add_option(
+          "BACKUP", verify.arguments().path,
+          "A folder of backups or one file, either local or as s3://BUCKET/PATH, or - for standard input")
       ->required();
   verify.add_decrypt_with();
   verify.app.add_flag("--json", globals.json, "Print JSON instead of text");
@@ -80,7 +85,9 @@ void register_backup_command(CLI::App& app, Globals& globals) {
                         backup::run_backup);
   backup::Arguments& arguments = command.arguments();
   command.app.require_subcommand(0, 1);
-  command.app.add_option("--to", arguments.path, "The folder of the backups, or - for standard output")
+  command.app
+      .add_option("--to", arguments.path,
+                  "The folder of the backups, s3://BUCKET/FOLDER, or - for standard output")
       ->type_name("DIR");
   command.app.add_flag("--full", arguments.full, "Take a full backup, even if an increment is possible");
   command.app.add_flag("--users", arguments.with_users,
@@ -122,7 +129,10 @@ void register_restore(CLI::App& app, Globals& globals) {
   BackupCommand command(app, globals, "restore", "Write back the keys of a backup that the cluster lacks",
                         backup::run_restore);
   backup::Arguments& arguments = command.arguments();
-  command.app.add_option("BACKUP", arguments.path, "A folder of backups, one file, or - for standard input")
+  command.app
+      .add_option(
+          "BACKUP", arguments.path,
+          "A folder of backups or one file, either local or as s3://BUCKET/PATH, or - for standard input")
       ->required();
   command.add_before();
   command.add_at();

@@ -12,6 +12,7 @@
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "tools/atoll/transfer/cluster/arguments.h"
+#include "tools/atoll/transfer/files/s3_request.h"
 
 namespace atolldb::tools {
 
@@ -54,6 +55,7 @@ class BackupCommand {
       // A closed pipe and a file size limit must become errors that say what is incomplete.
       std::signal(SIGPIPE, SIG_IGN);
       std::signal(SIGXFSZ, SIG_IGN);
+      backup::set_store_retry_limit(values->retry_limit_seconds);
       const Status status = run(values->arguments);
       globals.exit_status = status ? 0 : report(values->arguments.command, status.error());
     });
