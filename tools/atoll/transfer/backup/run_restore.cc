@@ -72,7 +72,7 @@ class Restore {
     if (!status) return status;
     print_plan();
     warn_of_unwritten(arguments_, survey_);
-    if (header().from_feed)
+    if (header().from_feed && !header().is_exact)
       arguments_.warn(
           "this backup is from the change feed, so it cannot tell whether changed keys had hidden values or "
           "conflict records, which no restore writes back; changed strings in pieces also lack their "
@@ -228,7 +228,7 @@ class Restore {
     KeyCounter all;
     const LineVisitor add_selected = as_written([&](Line&& line) {
       if (survey_.add(line)) meter.count_key();
-      if (restores_same_keys() && line.is_shown()) increments_of(line.piece.key).add(line.piece);
+      if (restores_same_keys() && line.is_restorable()) increments_of(line.piece.key).add(line.piece);
       if (plan_) plan_->add_of_backup(line);
       meter.advance_to(line.piece.hash);
       return ok();
@@ -294,8 +294,8 @@ class Restore {
     Plan& plan = *plan_;
     Meter meter("comparing", arguments_.rate);
     for (const Selection& part : in_cluster_.split_by_prefix()) {
-      const auto token =
-          dump(cluster_, part, meter, [&plan](Line&& line) { return plan.add_of_cluster(line); });
+      const auto token = dump(cluster_, part, meter,
+                              [&plan](Line&& line) { return plan.add_of_cluster(line); }, {.exact = true});
       if (!token) return token.error();
     }
     return ok();
@@ -400,7 +400,7 @@ class Restore {
       meter.advance_to(line.piece.hash);
       if (!must_send(line.piece.key)) return ok();
       meter.admit(line.piece.items.size());
-      if (line.is_shown()) read_back_.expect(line.piece, duty_of(line.piece.key));
+      if (line.is_restorable()) read_back_.expect(line.piece, duty_of(line.piece.key));
       if (!line.more) meter.count_key();
       return line.more ? ok() : read_back_.end_key();
     });

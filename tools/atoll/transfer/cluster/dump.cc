@@ -152,7 +152,7 @@ class Pages {
   const Selection& selection_;
   Meter& meter_;
   const DumpOptions& options_;
-  const std::vector<Key> routing_keys_ = own_routing_keys(cluster_, options_.whole_strings);
+  const std::vector<Key> routing_keys_ = own_routing_keys(cluster_, options_.whole_strings, options_.exact);
   const bool at_one_moment_ = options_.keeps_groups && cluster_.topology().placement.by_slots;
   Calls calls_;
   std::vector<std::optional<region::Response>> slots_;
@@ -274,10 +274,10 @@ Error dump_failure(const Cluster& cluster, const Selection& selection, size_t pa
                           cluster.region().name + ": " + error.message};
 }
 
-std::vector<Key> own_routing_keys(const Cluster& cluster, bool whole_strings) {
+std::vector<Key> own_routing_keys(const Cluster& cluster, bool whole_strings, bool exact) {
   std::random_device random;
   return region::routing_keys(cluster.topology().placement, uint64_t{random()} << 31 ^ random(),
-                              whole_strings);
+                              whole_strings, exact);
 }
 
 Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& meter, const LineVisitor& visit,

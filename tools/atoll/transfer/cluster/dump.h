@@ -19,6 +19,7 @@ struct DumpOptions {
   // Each page occupies its coordinator's event loop, so more pages in flight delay other clients.
   uint32_t partitions_in_flight = 3;
   bool whole_strings = false;  // A string in extents comes as one value with its siblings, if it fits.
+  bool exact = false;          // The lines have all that backup format 4 holds.
 };
 
 // Visits every line of the selected keys, and returns a session token that covers all of them. The lines of a
@@ -32,7 +33,7 @@ Error dump_failure(const Cluster& cluster, const Selection& selection, size_t pa
                    const region::Response& response);
 
 // Returns routing keys that no other dump uses.
-std::vector<Key> own_routing_keys(const Cluster& cluster, bool whole_strings = false);
+std::vector<Key> own_routing_keys(const Cluster& cluster, bool whole_strings = false, bool exact = false);
 
 // Returns whether the region has a selected key, and reads no further than the first one.
 Result<bool> has_keys(const Cluster& cluster, const Selection& selection, Meter& meter);
