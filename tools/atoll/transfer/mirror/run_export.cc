@@ -45,7 +45,7 @@ Status export_cluster(const Arguments& arguments, Meter& meter, bool whole_strin
 Status export_backup(const Arguments& arguments, Meter& meter, const LineVisitor& print) {
   const auto chosen = backup::choose_source(arguments);
   if (!chosen) return chosen.error();
-  if (chosen->chain.newest().envelope().header.from_feed)
+  if (const auto& header = chosen->chain.newest().envelope().header; header.from_feed && !header.is_exact)
     arguments.warn(
         "this backup is from the change feed, so changed keys lack their hidden values and conflict records, "
         "and changed strings in pieces lack their siblings");
