@@ -46,7 +46,7 @@ class RedisServer:
 
     def __init__(self, *options, program="redis-server", data=None, configuration=None):
         if shutil.which(program) is None:
-            raise unittest.SkipTest("Valkey is not installed; see tools/valkey --help" if program == VALKEY
+            raise unittest.SkipTest("Valkey is not installed; see tools/servers --help" if program == VALKEY
                                     else program + " is not installed")
         self.folder, self.port = tempfile.TemporaryDirectory(), unused_port()
         self.url, self.file = "redis://127.0.0.1:{}".format(self.port), os.path.join(self.folder.name, "dump.rdb")
@@ -83,7 +83,7 @@ class RedisServer:
 
 
 class Reference(RedisServer):
-    """The server whose replies Atoll has to give. tools/valkey installs it."""
+    """The server whose replies Atoll has to give. tools/servers installs it."""
 
     def __init__(self):
         super().__init__(program=os.environ.get("ATOLL_VALKEY") or VALKEY)
