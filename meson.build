@@ -60,6 +60,7 @@ server_libraries = {
   'lmdb': ['>=0.9.24', '<0.9.90'],
   'CLI11': '>=2.1', 'boost': '>=1.74', 'cppzmq': '>=4.8', 'fmt': '>=9', 'libcrypto': '>=3', 'libedit': '>=3.1',
   'liblzf': [], 'libsodium': '>=1.0.18', 'libssl': '>=3', 'liburing': '>=2.3', 'libzstd': '>=1.5',
+  'libcurl': '>=7.88',
   'lua5.1-c++': '>=5.1.5', 'nlohmann_json': '>=3.11', 'prometheus-cpp-core': '>=1.0', 'spdlog': '>=1.10',
 }
 
@@ -132,6 +133,8 @@ json_dep = libraries['nlohmann_json']
 cli11_dep = libraries['CLI11']
 libedit_dep = libraries['libedit']
 zstd_dep = libraries['libzstd']
+# The command loads libcurl only when it needs a bucket.
+curl_headers_dep = libraries['libcurl'].partial_dependency(compile_args: true, includes: true)
 lzf_dep = libraries['liblzf']
 uring_dep = libraries['liburing']
 lua_dep = libraries['lua5.1-c++']  # its errors are exceptions

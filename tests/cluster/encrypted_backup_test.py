@@ -23,7 +23,7 @@ class EncryptedTest(FollowerTest):
 
     def readable(self):
         """Returns the folder's bytes, and whatever zstd makes of any frame in them."""
-        stored = b"".join(path.read_bytes() for path in self.folder.rglob("*.zst"))
+        stored = b"".join(path.read_bytes() for path in self.folder.rglob("*.zst*"))
         magic = b"\x28\xb5\x2f\xfd"
         return stored + b"".join(subprocess.run(["zstd", "-dc"], input=magic + frame, capture_output=True).stdout
                                  for frame in stored.split(magic)[1:])

@@ -378,11 +378,16 @@ foreach name, suite : {'PointInTime': 'cluster', 'Faults': 'long'}
   test('cluster continuous backup ' + name, python, args: [files('continuous_backup_test.py'), name],
     env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
 endforeach
-# The class Release builds version 0.5, as the upgrade test does.
-foreach name, suite : {'Page': 'cluster', 'Merges': 'cluster', 'Folders': 'long', 'Namesakes': 'long', 'Release': 'long'}
+# The class Release builds versions 0.5 and 0.6, as the upgrade test does.
+foreach name, suite : {'Page': 'cluster', 'Merges': 'cluster', 'Copies': 'cluster',
+                       'Folders': 'long', 'Namesakes': 'long', 'Release': 'long'}
   test('cluster recovery ' + name, python, args: [files('recovery_test.py'), name], env: backup_environment,
     depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: name != 'Release', timeout: 1800)
 endforeach
+test('cluster bucket', python, args: [files('bucket_test.py')], env: backup_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 900)
+test('cluster bucket, all cases', python, args: [files('bucket_test.py'), '--long'], env: backup_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 # The last of these builds the last release, as the upgrade test does.
 foreach name : ['backup', 'backup_faults', 'backup_upgrade']
   test('cluster ' + name.replace('_', ' ') + ', all cases', python,

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Backups on a bad day: lost machines, lost files, cut-off regions, and clients that write before the restore."""
 
-import json
+import contextlib
 import os
 import random
 import re
@@ -13,21 +13,23 @@ from pathlib import Path
 
 from access_command_test import AccessTest
 from backups import YEAR_2200_MS, every_kind, ordered_kinds, write
-from cluster import ATOLL, Cluster, main, wait_until
+from cluster import Cluster, main, wait_until
 from continuous_backup_test import CHANGES, STREAM, FollowerTest, now_ms, text_of
 from encrypted_backup_test import EncryptedTest
 from machines import MachinesTest
 from pages import SOURCE, pattern
 from resp_client import Client
-from upgrade_test import RELEASE_0_5, build_release
+from upgrade_test import RELEASE_0_5, RELEASE_0_6, build_release
 from walkthrough import SECRET
 
 
-class Page(MachinesTest):
+class PageTest(MachinesTest):
     """Follows docs/operations/recovery.md. The machine eu-1 is first the machine "old", and then "new"."""
 
+    page = Path(SOURCE, "docs/operations/recovery.md").read_text()
+
     def local(self, machine, text):
-        text = re.sub(r"/(etc|var/lib)/atoll", lambda path: str(machine.root) + path[0], text)
+        text = re.sub(r"/(etc|etc/default|var/lib)/atoll", lambda path: str(machine.root) + path[0], text)
         text = text.replace("shop 10.1.0.1", "shop 10.1.0.1:%d" % (self.base + 3000))
         return text.replace("10.1.0.1", "127.0.0.1").replace("/usr/bin/atoll", "atoll")
 
@@ -44,7 +46,9 @@ class Page(MachinesTest):
         unit = self.local(machine, Path(SOURCE, "tools/debian", name + ".service").read_text())
         settings = dict(re.findall(r"(?m)^(\w+)=(.*)", unit.replace("\\\n", "").replace("$$", "$")))
         (machine.root / "var/lib" / settings["StateDirectory"]).mkdir()
-        service = machine.start(["env", *shlex.split(settings["Environment"] + " " + settings["ExecStart"])])
+        variables, file = re.findall("(?m)^Environment=(.*)", unit), Path(settings["EnvironmentFile"].lstrip("-"))
+        variables += file.read_text().split() if file.exists() else []
+        service = machine.start(["env", *shlex.split(" ".join([*variables, settings["ExecStart"]]))])
         wait_until("the service follows", lambda: "can be restored" in service.out or service.err)
         self.assertEqual(service.err, "")
 
@@ -66,9 +70,24 @@ class Page(MachinesTest):
         with Client(self.base, timeout=120) as client:
             return client.call(*words) if client.call("AUTH", "shop", password) == "OK" else "refused"
 
-    def test_empty_machines_get_back_the_data_users_and_settings_of_the_last_second(self):
-        preparing, recovering = Path(SOURCE, "docs/operations/recovery.md").read_text().split("\n## Recovering\n")
+    def prepare_machine(self, machine):
+        pass
+
+    def disturb(self, change):
+        change()
+
+    def fetch(self, location, machine):
+        return str(shutil.copytree(self.local(self.machine("old"), location), machine.root / "backups"))
+
+    def await_backup(self, machine, location, ms):
+        words = ["atoll", "backup", "list", self.local(machine, location), "--quick", "--newer-than", str(ms)]
+        wait_until("the backup has passed a time", lambda: machine.start(words).finish().status == 0)
+
+    def recover(self, location):
+        preparing, recovering = self.page.split("\n## Recovering\n")
         old, new, work = map(self.machine, ("old", "new", "work"))
+        for machine in (old, new):
+            self.prepare_machine(machine)
         self.type(old, "atoll node init eu-1 --cluster shop --region eu --address 10.1.0.1 --users")
         self.type(old, "atoll status")
         stolen = self.type(old, "atoll access add shop --write * --may operate --may users").strip()
@@ -78,16 +97,16 @@ class Page(MachinesTest):
         self.type(old, "atoll access remove ops")
         self.type(old, "atoll topology feed 48")
         self.call(password, "CONFIG", "SET", "notify-keyspace-events", "Ex")
-        self.call(password, "INCRBY", "count", 2)
-        folder, changed_ms = old.root / "var/lib/atoll-backup/backups", now_ms()
-        wait_until("the backup has passed the changes",
-                   lambda: json.loads((folder / ".last-mark").read_text())["mark_ms"] > changed_ms + 3000)
+        for margin_ms in (0, 3000):
+            self.disturb(lambda: self.call(password, "INCR", "count"))
+            self.await_backup(old, location, now_ms() + margin_ms)
         self.assertLessEqual(old.log.read_text().count("exported the users"), 4)
         old.kill()
 
-        shutil.copytree(folder, new.root / "backups")
+        location = self.fetch(location, new)
+        recovering = recovering.replace("s3://backups/shop", location)
         shutil.copy(work.root / "backups.secret", new.root)
-        self.assertIn("ENCRYPTED TO", self.type(new, "atoll backup list backups"))
+        self.assertIn("ENCRYPTED TO", self.type(new, "atoll backup list " + location))
         self.follow(recovering, new)
         self.assertEqual([self.call(one, "GET", "count") for one in (stolen, password)], ["refused", b"42"])
         self.assertEqual(set(self.call(password, "CONFIG", "GET", "notify-keyspace-events")[1]), set(b"Ex"))
@@ -98,6 +117,11 @@ class Page(MachinesTest):
         again = self.type(new, re.findall("atoll restore .*", recovering)[0].replace("recovery.key", "restore.key"))
         self.assertEqual(again.count("nothing changes"), 2)
         self.type(work, "atoll access list")
+
+
+class Page(PageTest):
+    def test_empty_machines_get_back_the_data_users_and_settings_of_the_last_second(self):
+        self.recover("/var/lib/atoll-backup/backups")
 
     def test_the_services_see_the_folders_that_the_operator_sees(self):
         for unit in Path(SOURCE, "tools/debian").glob("atoll-backup*.service"):
@@ -133,6 +157,41 @@ class Merges(FollowerTest):
         self.assertIn("has none of", self.atoll(first, "restore", folder, "--prefix", "none")[1])
 
 
+class Copies(FollowerTest):
+    def test_no_file_changes_and_a_copy_in_any_order_restores_what_was_saved_before_it_began(self):
+        def look():
+            files = {}
+            for path in self.folder.rglob("*"):
+                with contextlib.suppress(FileNotFoundError, IsADirectoryError):
+                    files[path.relative_to(self.folder)] = content = path.read_bytes()
+                    self.assertEqual(contents.setdefault(path, content), content, path)
+            return files
+
+        def has_merged_a_later_file():
+            write(self.cluster, [("INCR", "count")])
+            views.append(look())
+            return any(path.match("*.pages.zst") and path.name[:6] > newest for path in views[-1])
+
+        self.begin()
+        contents = {}
+        self.follow("--every", "1s")
+        write(self.cluster, [("INCRBY", "count", 1000)])
+        self.restorable_after(now_ms() + 2000)
+        views = [look()]
+        newest = max(path.name[:6] for path in views[0] if path.parent.name)
+        wait_until("the follower has merged a later file", has_merged_a_later_file)
+        dice = random.Random(1)
+        for number in range(12):
+            # A program lists each folder at some moment, and later copies those files that still exist.
+            copy = self.folder.with_name(str(number))
+            (copy / "changes").mkdir(parents=True)
+            for folder in ("", "changes"):
+                for path, content in dice.choice(views).items():
+                    if path.parent.name == folder and (number % 2 or path in views[-1]):
+                        (copy / path).write_bytes(content)
+            self.assertGreaterEqual(int(self.export("--from", copy, "--at", "latest")[0, "count"]["value"]), 1000)
+
+
 class Folders(EncryptedTest):
     def test_each_file_is_removed_or_truncated_and_the_restore_is_exact_or_verify_names_the_file(self):
         self.begin()
@@ -148,6 +207,10 @@ class Folders(EncryptedTest):
             follower.kill()
             follower.wait()
         states["latest"] = self.export()
+        # Only a later backup records the end of a page file. It also writes that file whole.
+        self.back_up(*to_ada)
+        for part in self.folder.glob("changes/*.part"):
+            part.unlink()
         self.verify(*ada)
         dice = random.Random(int(os.environ.get("ATOLL_SEED", 1)))
         for path in sorted(path for path in self.folder.rglob("*") if path.is_file()):
@@ -160,12 +223,10 @@ class Folders(EncryptedTest):
             path.write_bytes(whole)
 
     def is_settled(self, follower):
-        """Pauses the follower at a moment at which its records cover all of its files."""
+        """Pauses the follower at a moment at which its marker covers its backups."""
         follower.send_signal(signal.SIGSTOP)
         os.waitpid(follower.pid, os.WUNTRACED)
-        mark, pages = json.loads((self.folder / ".last-mark").read_text()), max(self.folder.glob("changes/*"))
-        if ((mark["file"], mark["bytes"]) == (pages.name, pages.stat().st_size)
-                and max(self.folder.glob("*.zst")).name in max(self.folder.glob(".newest-*")).read_text()):
+        if max(self.folder.glob("*.zst")).name in max(self.folder.glob(".newest-*")).read_text():
             return True
         follower.send_signal(signal.SIGCONT)
         return False
@@ -196,7 +257,7 @@ class Folders(EncryptedTest):
             follower = self.follow()
             wait_until("the follower is between two writes", lambda: self.is_settled(follower))
             harmed_ms = now_ms()
-            harm(max(self.folder.glob(files)).resolve())
+            harm(min(self.folder.glob(files)).resolve())
             follower.send_signal(signal.SIGCONT)
             self.expect(follower.stderr, "changes are not being saved")
             self.assertFalse(0 < self.restorable_gauge() < harmed_ms + 1000)
@@ -253,34 +314,46 @@ class Namesakes(AccessTest):
 
 
 class Release(EncryptedTest):
-    def test_this_version_and_version_0_5_read_each_other_s_continuous_backups(self):
-        release = os.environ.get("ATOLL_RELEASE_0_5") or build_release(RELEASE_0_5)
+    def test_the_continuous_backups_of_version_0_5_restore_and_are_continued(self):
+        self.restore_and_continue(os.environ.get("ATOLL_RELEASE_0_5") or build_release(RELEASE_0_5))
+
+    def test_the_continuous_backups_of_version_0_6_restore_and_are_continued(self):
+        self.restore_and_continue(os.environ.get("ATOLL_RELEASE_0_6") or build_release(RELEASE_0_6))
+
+    def restore_and_continue(self, release):
         self.begin()
-        target, source = self.cluster, Cluster(regions="eu,us", nodes=1, program=release)
+        target, source = self.cluster, Cluster(regions="eu", nodes=1, program=release)
         source.placement += ["--partitions", "4", "--feed-hours", "1"]
         self.cluster = self.enterContext(source)
-        write(source, every_kind(20) + ordered_kinds(20) + STREAM)
-        source.cut("eu", "us")
-        runs = []
-        for writer, reader in ((release, ATOLL), (ATOLL, release)):
-            for encrypt, decrypt in (((), ()), self.keygen("key-%d" % len(runs))):
-                folder = Path(source.root, str(len(runs)))
-                follower = self.enterContext(subprocess.Popen(
-                    [writer, "backup", "-t", source.topology, "--to", folder, "--follow", "--region", "eu", *encrypt],
-                    stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
-                self.addCleanup(follower.kill)
-                self.expect(follower.stdout, "can be restored")
-                runs.append((folder, reader, decrypt))
-        write(source, CHANGES)
-        changed_ms, expected = now_ms(), self.atoll(source, "export", "--region", "eu")[0]
-        for self.folder, reader, decrypt in runs:
-            at = text_of(self.restorable_after(changed_ms + 2000))
-            printed = subprocess.run([reader, "export", "--from", self.folder, "--at", at, *decrypt],
-                                     capture_output=True, check=True).stdout
-            self.assertEqual(printed, expected)
+        for encrypt, decrypt in (((), ()), self.keygen("ada")):
+            write(source, [("FLUSHALL",), *every_kind(20), *ordered_kinds(20), *STREAM])
+            self.folder = Path(source.root, str(len(encrypt)))
+            follower = self.enterContext(subprocess.Popen(
+                [release, "backup", "-t", source.topology, "--to", self.folder, "--follow", *encrypt],
+                stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
+            self.addCleanup(follower.kill)
+            self.expect(follower.stdout, "can be restored")
+            write(source, CHANGES)
+            expected, at = self.export(), text_of(self.restorable_after(now_ms() + 2000))
+            follower.kill()
+            follower.wait()
+            with max(self.folder.glob("changes/*")).open("ab") as pages:
+                pages.write(b"a torn page")
+            old_files = {path: path.read_bytes() for path in self.folder.rglob("*.zst")}
             write(target, [("FLUSHALL",)])
-            restored = self.result(target, "restore", self.folder, "--at", "latest", *decrypt, "--settings", "-y")
-            self.assertEqual(restored["read_back"]["equal"], len(expected.splitlines()))
+            restored = self.result(target, "restore", self.folder, "--at", "latest", *decrypt, "-y")
+            self.assertEqual(restored["read_back"]["equal"], len(expected))
+
+            follower = self.follow(*encrypt)
+            write(source, [("SADD", "set", "continued")])
+            self.restorable_after(now_ms() + 2000)
+            follower.kill()
+            follower.wait()
+            self.assert_same(self.export("--from", self.folder, "--at", "latest", *decrypt), self.export())
+            self.back_up(*encrypt)
+            self.assert_same(self.export("--from", self.folder, "--at", at, *decrypt), expected)
+            self.assert_same({path: path.read_bytes() for path in old_files}, old_files)
+            self.verify(*decrypt)
 
 
 if __name__ == "__main__":

@@ -291,6 +291,17 @@ class Files(unittest.TestCase):
         pod = self.objects()["CronJob", "atoll-eu-backup"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
         self.assertEqual(pod["containers"][0]["command"][-4:], ["--encrypt-to", keys[0], "--encrypt-to", keys[1]])
 
+    def test_the_backup_job_writes_to_its_own_folder_of_a_bucket(self):
+        self.done("kubernetes", "shop", "--regions", "eu")
+        self.refused("without --backup", "--backup-to", "s3://backups/shop")
+        for place in ("/mnt", "s3://", "s3://key:secret@backups", "s3://backups/../shop", "s3://backups?region=eu"):
+            self.refused("expected s3://BUCKET/FOLDER", "--backup", "1Gi", "--backup-to", place)
+        self.done("kubernetes", "shop", "--backup", "1Gi", "--backup-to", "s3://backups/shop/")
+        job = self.objects()["CronJob", "atoll-eu-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+        self.assertIn("s3://backups/shop/atoll-eu", job["spec"]["containers"][0]["command"])
+        for pod in job, self.objects()["Deployment", "atoll-eu-restore"]["spec"]["template"]:
+            self.assertEqual(pod["spec"]["containers"][0]["envFrom"], [{"secretRef": {"name": "atoll-backup-store"}}])
+
     def test_prometheus_scrapes_every_node(self):
         self.done("kubernetes", "shop", "--regions", "eu,us")
         self.done("access", "init", "--file", "shop/access.toml")

@@ -17,6 +17,7 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
+from unittest import mock
 
 ATOLL = os.path.abspath(sys.argv.pop())
 GOLDEN = Path(__file__).resolve().with_name("golden")
@@ -237,6 +238,24 @@ class Files(unittest.TestCase):
         self.assertIn(paths[1].name + " is missing", self.atoll("backup", "verify", "p", status=1))
         paths[0].unlink()
         self.atoll("backup", "verify", "p")
+
+    @mock.patch.dict(os.environ, AWS_ENDPOINT_URL_S3="http://127.0.0.1:1", AWS_ACCESS_KEY_ID="none",
+                     AWS_SECRET_ACCESS_KEY="none")
+    def test_a_remote_place_is_not_taken_for_a_local_path(self):
+        before = sorted(self.dir.iterdir())
+        for place in ("sftp://me:hunter2@127.0.0.1:1/b", "S3://b/f", "s3:/b/f", "s3:b", "me@127.0.0.1:b",
+                      "127.0.0.10:22/b", "\\\\127.0.0.1\\b"):
+            for command in ("backup --to", "backup list", "backup verify", "restore", "export --from"):
+                said = self.atoll(*command.split(), place, status=2)
+                self.assertIn("or s3://BUCKET/FOLDER", said)
+                self.assertNotIn("hunter2", said)
+        for command in ("backup keygen", "backup --to b --metrics-file", "export --rdb", "changes --cursor",
+                        "kubernetes", "topology keygen --out", "access init --file", "status -t", "get k --session"):
+            self.assertIn("expected a local path;", self.atoll(*command.split(), "s3://b/f", status=2))
+        self.assertEqual(sorted(self.dir.iterdir()), before)
+        for name in ("./remote:b", "b-2026-12-25T21:40:15"):
+            shutil.copytree(self.folder, self.dir / name)
+            self.atoll("backup", "verify", name)
 
     def test_a_foreign_backup_is_named(self):
         ours = re.search(r"id (\w+)\): move", self.refuse_foreign({}, "another cluster"))[1]

@@ -33,12 +33,14 @@ class Backups {
   Folder::Entry take(const Keys& keys, bool full = false, uint64_t time_ms = kNowMs) const {
     auto writer = FolderWriter::lock(path_);
     const Result<ChosenBackup> parent = full ? Error{} : choose_backup(path_, std::nullopt);
-    return *writer->add([&](File& file) {
+    Folder::Entry entry = *writer->add([&](File& file) {
       BackupWriter backup(file, {"shop", "id", "eu", time_ms}, "", parent ? &parent->chain : nullptr, path_);
       for (const auto& [place, pieces] : keys)
         for (const Piece& piece : pieces) REQUIRE(backup.add({piece, &piece != &pieces.back()}));
       return backup.finish(time_ms, {});
     });
+    REQUIRE(writer->mark_newest({}));
+    return entry;
   }
 
   Keys read() const {

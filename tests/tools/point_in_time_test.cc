@@ -6,6 +6,7 @@
 
 #include "crdt/base/prng.h"
 #include "region/services/feed/changes.h"
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/transfer/files/backup_writer.h"
 #include "tools/atoll/transfer/files/change_sorter.h"
 #include "tools/atoll/transfer/files/replay.h"
@@ -15,7 +16,7 @@ namespace atolldb::tools::backup::point_in_time {
 namespace {
 
 using Kind = crdt::Piece::Kind;
-constexpr uint64_t kZeroMs = 1'798'000'000'000, kNowMs = kZeroMs + 60'000;
+constexpr uint64_t kZeroMs = 1'798'000'000'000, kNowMs = kZeroMs + 60'000, kDayMs = 86'400'000;
 
 // A reader of the feed that holds everything in memory.
 struct PlainCopy {
@@ -240,16 +241,54 @@ TEST_CASE("point in time: the clock goes back by many files, both occurrences of
   CHECK(folder.at(1'000, 2) == "f");
 }
 
+TEST_CASE("page parts: they are merged in steps, and stay for a while after each step") {
+  const Recorded folder;
+  const uint64_t began_ms = wall_now_ms();
+  PageWriter pages = folder.begin_file(0);
+  REQUIRE(pages.add_base(folder.back_up("", 0)));
+  for (uint64_t second = 1; second <= 130; ++second)
+    Recorded::mark(pages, second == 70 ? "a0" : "0", 1'000 * second);
+  const auto files_after_merge = [&](uint64_t open_from, uint64_t now_ms) {
+    REQUIRE(merge_page_parts(folder.path(), open_from, now_ms));
+    CHECK(folder.at(69'999).empty());
+    CHECK(folder.at(130'000) == "a");
+    return list_files(path_in(folder.path(), kPageFolder))->size();
+  };
+  CHECK(files_after_merge(1, began_ms + 290'000) == 132);
+  CHECK(files_after_merge(1, wall_now_ms() + 310'000) == 2 + 12);
+  CHECK(files_after_merge(2, began_ms) == 15);
+  CHECK(files_after_merge(2, began_ms + kDayMs / 12) == 15);
+  CHECK(files_after_merge(2, began_ms + kDayMs) == 1);
+}
+
+TEST_CASE("page parts: a part is missing, the file ends there, and is not merged") {
+  const Recorded folder;
+  PageWriter pages = folder.begin_file(0);
+  REQUIRE(pages.add_base(folder.back_up("", 0)));
+  for (const uint64_t time_ms : {1'000, 2'000, 3'000}) Recorded::mark(pages, "a0", time_ms);
+  const StoredPages stored = StoredPages::list(folder.path())->front();
+  std::filesystem::remove(stored.parts[3].path);
+  REQUIRE(merge_page_parts(folder.path(), 2, wall_now_ms() + kDayMs));
+  CHECK(!std::filesystem::exists(stored.path));
+  CHECK(folder.at(1'000) == "a");
+  CHECK(folder.at(3'000) == "refused");
+  const auto timeline = [&] { return Timeline(*Folder::read(folder.path()), {stored.path}); };
+  CHECK((timeline().ends_with_tear() && !timeline().ends_with_problem()));
+  REQUIRE(store_file(stored.path + "-003000-9000-9001.part", "x"));
+  CHECK(timeline().ends_with_problem());
+}
+
 TEST_CASE("point in time: a file is cut at any byte, no time rests on the lost part") {
   const Recorded folder;
   PageWriter pages = folder.begin_file(0);
   REQUIRE(pages.add_base(folder.back_up("", 0)));
   Recorded::mark(pages, "a0", 1'000);
   const std::string first = page_files_in(folder.path())->front();
-  const uint64_t with_first_mark = std::filesystem::file_size(first);
+  const uint64_t with_first_mark = pages.parts().size();
   Recorded::mark(pages, "b0", 2'000);
   pages = folder.begin_file(2'500, *pages.finish());
   Recorded::mark(pages, "c0", 3'000);
+  for (int round = 0; round < 2; ++round) REQUIRE(merge_page_parts(folder.path(), 2, wall_now_ms() + kDayMs));
   const auto backups = Folder::read(folder.path());
   for (uint64_t size = std::filesystem::file_size(first); size-- > 0;) {
     std::filesystem::resize_file(first, size);

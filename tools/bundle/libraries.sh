@@ -11,8 +11,14 @@ query_packages() { dpkg-query --admindir="$sysroot/var/lib/dpkg" "$@"; }
 
 # find_libraries FILE...: adds the libraries that the files load, directly or not, to $libraries.
 find_libraries() {
+  # shellcheck disable=SC2046
+  add_libraries $(readelf --dynamic "$@" | sed -n 's/.*(NEEDED).*\[\(.*\)\]$/\1/p')
+}
+
+# add_libraries SONAME...: adds these libraries, and those that they load, to $libraries.
+add_libraries() {
   local name path
-  for name in $(readelf --dynamic "$@" | sed -n 's/.*(NEEDED).*\[\(.*\)\]$/\1/p'); do
+  for name in "$@"; do
     [[ ! -v libraries[$name] ]] || continue
     path=/usr/lib/$triplet/$name
     [[ -e $sysroot$path ]] || path=${path#/usr}

@@ -6,6 +6,7 @@
 #include <iostream>
 
 #include "crdt/base/printable.h"
+#include "tools/atoll/base/remote_path.h"
 
 namespace atolldb::tools {
 namespace {
@@ -13,6 +14,26 @@ namespace {
 // Values are any bytes, and nodes refuse empty keys. --region "" is the nearest region, as without it.
 constexpr std::array kMayBeEmpty{"--value", "--region", "KEY",    "KEYS",  "VALUE", "ELEMENTS", "FIELDS",
                                  "FIELD",   "MEMBERS",  "MEMBER", "ITEMS", "ITEM",  "ARGUMENTS"};
+
+// An option takes a path if it has one of these names or types.
+constexpr std::array kTakesPath{
+    "FILE",   "[FILE]",  "DIR",   "BACKUP",    "--topology",        "--data",    "--dir",
+    "--file", "--input", "--out", "--session", "--tls-certificate", "--tls-key", "--token-file"};
+
+// No command may take a remote place for the name of a local file.
+void check_if_path(const CLI::App& command, CLI::Option& option, const std::string& name) {
+  const std::string described = option.get_type_name(), type = described.substr(0, described.find(':'));
+  if (std::ranges::count(kTakesPath, name) + std::ranges::count(kTakesPath, type) == 0) return;
+  const CLI::App* const parent = command.get_parent();
+  const bool reads_backup = parent != nullptr && parent->get_name() == "backup" && option.get_positional() &&
+                            command.get_name() != "keygen";
+  const bool takes_bucket = reads_backup || name == "BACKUP" || type == "BACKUP" ||
+                            (command.get_name() == "backup" && name == "--to");
+  option.each([takes_bucket](const std::string& path) {
+    if (const Status valid = check_path_spelling(path, takes_bucket); !valid)
+      throw CLI::ValidationError(valid.error().message);
+  });
+}
 
 std::string not_empty(const std::string& word) {
   if (!word.empty()) return word;
@@ -69,6 +90,7 @@ void check_options(CLI::App& app) {
     if (is_flag(*option)) continue;
     const std::string name = option->get_name();
     if (name == "--prefix") option->each(warn_of_pattern);
+    check_if_path(app, *option, name);
     if (is_number(*option)) option->transform(decimal, "");
     if (std::ranges::count(kMayBeEmpty, name) == 0) option->transform(not_empty, "");
   }

@@ -163,6 +163,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll backup", "--to /backups/shop"},
     {"atoll backup", "--to /backups/shop --every 5m --keep 14d"},
     {"atoll backup", "--to /backups/shop --follow --keep 14d"},
+    {"atoll backup", "--to s3://backups/shop --follow --keep 14d"},
     {"atoll backup", "--to - | rclone rcat remote:shop.jsonl.zst"},
     {"atoll backup", "--to /backups/shop --encrypt-to \"$PUBLIC_KEY\""},
     {"atoll backup keygen", "backups.secret"},

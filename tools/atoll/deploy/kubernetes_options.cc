@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "tools/atoll/base/backup_key.h"
+#include "tools/atoll/base/remote_path.h"
 #include "tools/atoll/connect/dev_layout.h"
 #include "tools/atoll/deploy/site_view.h"
 #include "tools/atoll/setup/dev_files.h"
@@ -17,7 +18,7 @@
 namespace atolldb::tools {
 namespace {
 
-constexpr int kOptionsVersion = 3;
+constexpr int kOptionsVersion = 4;
 constexpr size_t kLabelBytesMax = 63;
 constexpr size_t kStatefulSetBytesMax = 52;  // Pods carry a label with the StatefulSet's name and a hash.
 constexpr size_t kCronJobBytesMax = 52;
@@ -130,6 +131,14 @@ Status KubernetesOptions::check() const {
   for (const std::string& text : entries_of(backup_recipients))
     if (const auto key = BackupPublicKey::parse(text); !key)
       return {Errc::invalid, "--backup-encrypt-to: " + key.error().message};
+  if (backup_location != kOptionOff) {
+    if (const auto place = parse_bucket_path(backup_location); !place)
+      return {Errc::invalid, "--backup-to: " + place.error().message};
+    if (!has_backups())
+      return {Errc::invalid,
+              "found --backup-to without --backup, expected also the size of a volume for temporary files, "
+              "or --backup-to none"};
+  }
   return check_network_policy(*this);
 }
 

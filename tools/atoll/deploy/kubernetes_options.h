@@ -21,7 +21,7 @@ inline constexpr const char* kZoneLabel = "topology.kubernetes.io/zone";
 
 struct KubernetesOptions {
   std::string name_space, domain, context, image, storage, storage_class, spread, zone_label, updates;
-  std::string clients, peers, backup, backup_class, backup_recipients;
+  std::string clients, peers, backup, backup_class, backup_recipients, backup_location;
   uint16_t highest_number = 0;      // of all nodes that the folder has ever had
   bool allows_unprotected = false;  // The folder forgets this option, because it would hide later mistakes.
 
@@ -47,7 +47,7 @@ struct KubernetesOption {
   const char* help;
   int since_version = 1;  // of the file
 };
-inline constexpr std::array<KubernetesOption, 14> kKubernetesOptions{{
+inline constexpr std::array<KubernetesOption, 15> kKubernetesOptions{{
     {"namespace", &KubernetesOptions::name_space, "atoll", "The namespace of all objects"},
     {"domain", &KubernetesOptions::domain, "cluster.local",
      "The DNS domain of the Kubernetes cluster; {region} stands for the name of a region"},
@@ -71,6 +71,9 @@ inline constexpr std::array<KubernetesOption, 14> kKubernetesOptions{{
     {"backup-class", &KubernetesOptions::backup_class, "", "The storage class of the backup volumes", 2},
     {"backup-encrypt-to", &KubernetesOptions::backup_recipients, kOptionOff,
      "Encrypt the backups to these public keys from `atoll backup keygen`, separated by commas", 3},
+    {"backup-to", &KubernetesOptions::backup_location, kOptionOff,
+     "Keep the backups below this S3 location; the Secret atoll-backup-store must hold the AWS_* variables",
+     4},
 }};
 
 // The entries of a list such as --clients.

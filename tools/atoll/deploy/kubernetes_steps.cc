@@ -189,6 +189,8 @@ std::string kubernetes_warnings(const KubernetesCluster& cluster, const SharedFi
         "this command without --allow-unprotected, and apply the manifests again.\n";
   if (options.clients == kOptionOff) text += "The manifests have no NetworkPolicy. --clients adds one.\n";
   if (!options.has_backups()) text += "The manifests have no backup job. --backup adds one.\n";
+  if (options.backup_location != kOptionOff)
+    text += "The backup jobs need the Secret atoll-backup-store with the AWS_* variables of the store.\n";
   if (options.guards_updates())
     text +=
         "The manifests need Kubernetes 1.31. For older versions, see "

@@ -68,7 +68,7 @@ constexpr std::string_view kBackupPodTemplate = R"(
               imagePullPolicy: IfNotPresent
               command: @COMMAND@
               env:
-                - {name: TMPDIR, value: /backups}@KEY_VARIABLE@
+                - {name: TMPDIR, value: /backups}@KEY_VARIABLE@@STORE_VARIABLES@
               resources:
                 requests: {cpu: 100m, memory: 256Mi}
               securityContext: @CONTAINER_SECURITY@
@@ -97,7 +97,14 @@ std::string backup_objects(const RegionObjects& objects, const KubernetesOptions
   std::string encryption;
   for (const std::string& key : entries_of(options.backup_recipients))
     encryption.append(", --encrypt-to, ").append(edited_line(key));
-  values["COMMAND"] = "[atoll, backup, --to, /backups/atoll" +
+  const std::string& location = options.backup_location;
+  const bool has_store = location != kOptionOff;
+  values["STORE_VARIABLES"] =
+      has_store ? "\n              envFrom: [{secretRef: {name: atoll-backup-store}}]" : "";
+  const std::string folder =
+      has_store ? yaml_string(location + (location.ends_with('/') ? "" : "/") + objects.name())
+                : "/backups/atoll";
+  values["COMMAND"] = "[atoll, backup, --to, " + folder +
                       (objects.is_site ? "" : ", --region, " + yaml_string(objects.region)) +
                       ", --keep, 14d" + encryption + "]";
   values["BACKUP_POD"] = fill_in(kBackupPodTemplate, values);

@@ -2,17 +2,55 @@
 
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/transfer/cluster/meter.h"
+#include "tools/atoll/transfer/files/inventory.h"
 #include "tools/atoll/transfer/files/replay.h"
 
 namespace atolldb::tools::backup {
 namespace {
 
+// A follower takes one backup for each page file, so a second backup proves that the file had ended.
+bool has_backup_after_pages(const Folder& folder, const std::vector<std::string>& paths) {
+  const std::vector<Folder::Entry>& entries = folder.entries();
+  return entries.size() > 1 && time_in_name(entries[entries.size() - 2].name) >= time_in_name(paths.back());
+}
+
+// Returns the latest time that the page files can restore, or nothing if the newest backup is later. Fails if
+// the folder is known to have lost a later state. Warns of what a copy of a running backup can also lack.
+Result<std::optional<uint64_t>> choose_latest_time(const Arguments& arguments) {
+  const NewestMark recorded = NewestMark::read(arguments.path);
+  const auto folder = Folder::read(arguments.path);
+  const auto paths = folder ? page_files_in(arguments.path) : folder.error();
+  if (!paths) return paths.error();
+  if (Status usable = folder->check(); !usable) return usable.error();
+  for (const Error& lost : find_lost_files(*folder)) arguments.warn(lost.message);
+  const Timeline timeline = latest_timeline(*folder, *paths, Timeline::Reading::heads);
+  Status intact = timeline.ends_with_problem() ? timeline.problems().back() : ok();
+  if (!intact && intact.error().code != Errc::corrupt) return intact.error();
+  if (timeline.ends_with_tear()) arguments.warn(timeline.tears().back());
+  const Timeline::Span last = timeline.spans().empty() ? Timeline::Span() : timeline.spans().back();
+  const Result<Envelope>& newest = folder->entries().back().envelope;
+  Status whole = newest ? folder->check_newest() : newest.error();
+  if (whole && (timeline.spans().empty() || last.base + 1 < folder->entries().size()) &&
+      newest->header.began_ms > std::max(last.until_ms, recorded.time_ms) &&
+      (intact || has_backup_after_pages(*folder, *paths))) {
+    if (!intact) arguments.warn(intact.error().message);
+    return std::optional<uint64_t>();
+  }
+  if (whole) whole = recorded.check(*folder, timeline);
+  if (whole) whole = std::move(intact);
+  if (whole) return std::optional(last.until_ms);
+  return {whole.error().code,
+          whole.error().message +
+              (timeline.spans().empty()
+                   ? ". To restore a backup without later changes, name its file"
+                   : ". The latest time that remains is --at " + precise_time_of(last.until_ms))};
+}
+
 Result<ChosenBackup> find_source(const Arguments& arguments) {
   std::optional<uint64_t> at_ms = arguments.at_ms;
   const bool is_latest = at_ms == kAtLatest;
   if (is_latest) {
-    const auto latest =
-        is_folder(arguments.path) ? find_latest_time(arguments.path) : std::optional<uint64_t>();
+    const auto latest = is_folder(arguments.path) ? choose_latest_time(arguments) : std::optional<uint64_t>();
     if (!latest) return latest.error();
     at_ms = *latest;
   }

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <filesystem>
 #include <future>
 #include <utility>
 
@@ -20,10 +19,11 @@
 namespace atolldb::tools::backup {
 namespace {
 
-// A mark is written when the oldest complete page has become so much newer, which spares most syncs.
+// A mark is written when the oldest complete page has become so much newer.
 constexpr Duration kMarkStep = Duration::millis(250), kFeedWait = Duration::millis(100);
 constexpr Duration kMetricsEvery = Duration::seconds(5), kLagWarningAfter = Duration::seconds(5);
 constexpr Duration kAuditEvery = Duration::seconds(600), kFilesCheckedEvery = Duration::seconds(1);
+constexpr Duration kPartEvery = Duration::seconds(1), kPartsMergedEvery = Duration::seconds(300);
 constexpr uint64_t kFirstPauseMs = 1'000, kPauseMsMax = 60'000;
 constexpr int64_t kClockJumpMsMin = 1'000;
 
@@ -34,12 +34,12 @@ void publish_metrics(const Arguments& arguments, const BackupMetrics& metrics) {
     arguments.warn(written.error().message);
 }
 
-Header page_header_for(const Arguments& arguments, const Cluster& cluster, std::string link) {
+Result<PageWriter> begin_page_file(const Arguments& arguments, const Cluster& cluster, std::string link) {
   Header header = header_for(arguments, cluster);
   header.parent = std::move(link);
   header.from_feed = true;
   header.partitions = cluster.topology().placement.partitions;
-  return header;
+  return PageWriter::create(arguments.path, std::move(header), arguments.recipients, kPartEvery);
 }
 
 Status check_backup_checksum(const std::string& path) {
@@ -63,11 +63,12 @@ Result<std::vector<WatchedFile>> watch_chain(const std::string& path, const std:
 }
 
 // Returns the latest time that the folder's files can restore, or 0. A backup is read only if a program has
-// written to it.
-uint64_t restorable_from_files(const std::string& path) {
+// written to it. Returns nothing while the store does not answer.
+std::optional<uint64_t> restorable_from_files(const std::string& path) {
   const auto folder = Folder::read(path);
-  const auto paths = page_files_in(path);
-  if (!folder || !paths) return 0;
+  const auto paths = folder ? page_files_in(path) : folder.error();
+  if (!paths && paths.error().code == Errc::unavailable) return std::nullopt;
+  if (!paths) return 0;
   const Timeline timeline = latest_timeline(*folder, *paths, Timeline::Reading::checksums);
   if (timeline.spans().empty()) return 0;
   const Timeline::Span& last = timeline.spans().back();
@@ -105,7 +106,10 @@ class Recording {
       if (status) status = watch_.poll();
       if (status) status = check_files_if_due();
       if (status) status = mark_if_due();
+      if (status) status = pages_.parts().poll();
+      if (status) status = upkeep_.valid() ? collect_upkeep() : begin_upkeep_if_due();
       if (!status) return fail(status.error());
+      if (const uint64_t time_ms = pages_.parts().take_stored_label()) note_restorable(time_ms);
       report();
     }
   }
@@ -113,18 +117,40 @@ class Recording {
  private:
   // The destructor waits for a running backup, and the metrics must not wait with it.
   Error fail(const Error& error) {
-    if (backup_.valid()) publish_failure(arguments_, metrics_);
+    if (backup_.valid() || upkeep_.valid()) publish_failure(arguments_, metrics_);
     return error;
   }
 
   Status check_files_if_due() {
     if (monotonic_now() < files_due_) return ok();
     files_due_ = monotonic_now() + kFilesCheckedEvery;
-    for (WatchedFile& file : basis_)
-      if (Status intact = file.check(); !intact) return intact;
-    if (!backup_.valid() && !folder_.has_lock())
-      return {Errc::not_found, "the lock of " + arguments_.path + " was removed"};
-    return pages_.watched().check();
+    if (!is_in_bucket(arguments_.path))
+      for (std::vector<WatchedFile>* files : {&basis_, &pages_.parts().needed()})
+        for (WatchedFile& file : *files)
+          if (Status intact = file.check(); !intact) return intact;
+    return folder_.check_lock();
+  }
+
+  // Merges parts, and checks the files in a bucket. The previous page file is left in its parts while these
+  // are being watched.
+  Status begin_upkeep_if_due() {
+    if (monotonic_now() < upkeep_due_) return ok();
+    upkeep_due_ = monotonic_now() + kPartsMergedEvery;
+    std::vector<WatchedFile> files = basis_;
+    std::ranges::copy(pages_.parts().needed(), std::back_inserter(files));
+    upkeep_ = std::async(std::launch::async, [this, files, open_from = first_needed_file_] {
+      lower_priority(arguments_.nice);
+      Status intact = is_in_bucket(arguments_.path) ? WatchedFile::check_listed(files) : ok();
+      if (const Status merged = intact ? merge_page_parts(arguments_.path, open_from, wall_now_ms()) : ok();
+          !merged)
+        arguments_.warn(merged.error().message);
+      return intact;
+    });
+    return ok();
+  }
+
+  Status collect_upkeep() {
+    return upkeep_.wait_for(std::chrono::seconds(0)) == std::future_status::ready ? upkeep_.get() : ok();
   }
 
   Status append(region::FeedStep&& step) {
@@ -149,10 +175,10 @@ class Recording {
     if (std::exchange(file_has_base_, false)) {
       auto link = pages_.finish();
       if (!link) return link.error();
-      auto next = PageWriter::create(arguments_.path, page_header_for(arguments_, cluster_, *link),
-                                     arguments_.recipients);
+      if (const uint64_t time_ms = pages_.parts().take_stored_label()) note_restorable(time_ms);
+      auto next = begin_page_file(arguments_, cluster_, *link);
       if (!next) return next.error();
-      basis_.push_back(pages_.watched());
+      std::ranges::copy(pages_.parts().needed(), std::back_inserter(basis_));
       pages_ = std::move(*next);
       watch_.begin_file();
       saved_lacks_.clear();
@@ -212,6 +238,8 @@ class Recording {
       basis_ = std::move(*chain);
       if (Status added = pages_.add_base(std::exchange(next_base_, {})); !added) return added;
       has_base_ = file_has_base_ = true;
+      first_needed_file_ = pages_.parts().number();
+      upkeep_due_ = {};
     } else if (!has_base_ || *asked_at < marked_ + kMarkStep) {
       return ok();
     }
@@ -223,13 +251,7 @@ class Recording {
     const auto age_ms = static_cast<uint64_t>((monotonic_now() - marked_).as_millis()) + 1;
     Mark mark{now_ms + 1, now_ms - age_ms, std::ranges::min(read_ms_), token_};
     watch_.add_news(mark);
-    if (Status added = pages_.add_mark(mark); !added) return added;
-    if (age_ms >= kRestoreLagMsMax) return ok();
-    const WatchedFile& file = pages_.watched();
-    const NewestMark newest{std::filesystem::path(file.path()).filename(), file.bytes(), mark.time_ms};
-    if (Status recorded = newest.write(arguments_.path); !recorded) return recorded;
-    note_restorable(mark.time_ms);
-    return ok();
+    return pages_.add_mark(mark);
   }
 
   void note_restorable(uint64_t time_ms) {
@@ -253,11 +275,13 @@ class Recording {
     std::cout << text + "\n" << std::flush;
   }
 
-  std::string cause_of_lag() const {
+  std::string cause_of_lag() {
+    if (pages_.parts().waited() > kPartEvery)
+      return "the storage of " + arguments_.path + " has not yet confirmed the changes";
     if (const std::optional<Error> trouble = reader_.trouble({})) return trouble->message;
     if (resets_ > 0)
       return "the feed had a gap, and " + counted(resets_, "partition") + " must be read again";
-    return "the cluster, the network or this machine's disk is too slow for the changes";
+    return "the cluster, the network or the backup's storage is too slow for the changes";
   }
 
   void report() {
@@ -276,7 +300,7 @@ class Recording {
 
   const Arguments& arguments_;
   const Cluster& cluster_;
-  FolderWriter& folder_;  // While a backup runs, only its thread uses this writer.
+  FolderWriter& folder_;  // While a backup runs, other threads may only check the lock.
   BackupMetrics& metrics_;
   feed::FeedReader reader_;
   PageWriter pages_;
@@ -290,11 +314,15 @@ class Recording {
   std::optional<int64_t> clock_offset_ms_;  // This is the wall clock minus the monotonic clock.
   bool has_base_ = false, file_has_base_ = false, keeps_up_ = false;
   uint64_t resets_ = 0;
-  std::future<Result<Envelope>> backup_;  // It comes last, because its destructor waits for the thread.
+  uint64_t first_needed_file_ = pages_.parts().number();
+  Instant upkeep_due_ = monotonic_now() + kPartsMergedEvery;
+  // These members come last, because their destructors wait for their threads.
+  std::future<Status> upkeep_;
+  std::future<Result<Envelope>> backup_;
 };
 
 Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetrics& metrics) {
-  if (!folder.has_lock()) {
+  if (!folder.confirm_lock()) {
     auto again = FolderWriter::lock(arguments.path);
     if (!again) return again.error();
     folder = std::move(*again);
@@ -311,16 +339,15 @@ Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetric
   if (!cursors) return cursors.error();
   auto reader = feed::FeedReader::open(*cluster, options, *cursors);
   if (!reader) return reader.error();
-  auto pages =
-      PageWriter::create(arguments.path, page_header_for(arguments, *cluster, {}), arguments.recipients);
+  auto pages = begin_page_file(arguments, *cluster, {});
   if (!pages) return pages.error();
   return Recording(arguments, *cluster, folder, metrics, std::move(*reader), std::move(*pages)).run();
 }
 
-void tidy_up_pages(const Arguments& arguments) {
-  const auto tidied = tidy_page_files(arguments.path);
-  if (!tidied) return arguments.warn(tidied.error().message);
-  if (const std::optional<std::string>& tear = *tidied) arguments.warn(*tear + "; the torn page was removed");
+void tidy_up_pages(const Arguments& arguments, FolderWriter& folder) {
+  if (!folder.confirm_lock() || !folder.refresh()) return;
+  if (const Status removed = remove_unused_page_file(folder); !removed)
+    arguments.warn(removed.error().message);
 }
 
 }  // namespace
@@ -328,12 +355,12 @@ void tidy_up_pages(const Arguments& arguments) {
 Status run_continuous_backup(const Arguments& arguments) {
   auto folder = FolderWriter::lock(arguments.path);
   if (!folder) return folder.error();
-  tidy_up_pages(arguments);
+  tidy_up_pages(arguments, *folder);
   BackupMetrics metrics{.restorable_ms = restorable_from_files(arguments.path)};
   for (uint64_t pause_ms = kFirstPauseMs;; pause_ms = std::min(2 * pause_ms, kPauseMsMax)) {
     const Instant began = monotonic_now();
     const Error error = record_feed(arguments, *folder, metrics);
-    if (folder->has_lock()) tidy_up_pages(arguments);
+    tidy_up_pages(arguments, *folder);
     publish_failure(arguments, metrics);
     if (!metrics.last_success) return error;
     if (monotonic_now() - began > duration_of_ms(kPauseMsMax)) pause_ms = kFirstPauseMs;

@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "storage/files/replace_file.h"
+#include "tools/atoll/base/remote_path.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -21,7 +22,9 @@ constexpr unsigned kWorldReadable = 0644;
 std::string label_of(const Arguments& arguments) {
   std::error_code ignored;
   const std::string target =
-      arguments.path == "-" ? "-" : std::filesystem::absolute(arguments.path, ignored).lexically_normal();
+      arguments.path == "-" || is_in_bucket(arguments.path)
+          ? arguments.path
+          : std::filesystem::absolute(arguments.path, ignored).lexically_normal().string();
   std::string label = "{target=\"";
   for (const char c : printable(target)) (c == '"' || c == '\\' ? label += '\\' : label) += c;
   return label + "\"} ";

@@ -174,7 +174,7 @@ void print_verdict(const Arguments& arguments, const std::string& name, const Re
             << (keys ? ", " + counted(*keys, "key") : "") << std::endl;
 }
 
-// A torn last page is no problem, unless the follower has called its time restorable.
+// A page that a crash has torn is no problem, unless the follower has called its time restorable.
 Timeline checked_timeline(const Arguments& arguments, const Folder& folder, const NewestMark& recorded,
                           Problems& problems) {
   const auto paths = page_files_in(folder.path());
@@ -183,7 +183,9 @@ Timeline checked_timeline(const Arguments& arguments, const Folder& folder, cons
                     arguments.quick ? Timeline::Reading::heads : Timeline::Reading::checksums);
   problems.note(recorded.check(folder, timeline));
   for (const Error& problem : timeline.problems()) problems.note(problem);
-  for (const std::string& tear : timeline.tears()) arguments.warn(tear);
+  for (const std::string& tear : timeline.tears())
+    std::ranges::count(timeline.lost_ends(), tear) > 0 ? problems.note({Errc::corrupt, tear})
+                                                       : arguments.warn(tear);
   return timeline;
 }
 

@@ -92,8 +92,13 @@ Status check_same_recipients(const Arguments& arguments, const Folder::Entry& ne
 // A damaged chain is not continued, and does not prevent further backups either.
 Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, File& out,
                             const Folder& folder, const Header& header) {
-  const auto full = [&] { return write_dump(arguments, cluster, out, header, nullptr); };
-  const auto full_because = [&](const Error& error) {
+  out.set_name(folder.next_path(header.began_ms, false));
+  const auto full = [&] {
+    out.set_name(folder.next_path(header.began_ms, true));
+    return write_dump(arguments, cluster, out, header, nullptr);
+  };
+  const auto full_because = [&](const Error& error) -> Result<Envelope> {
+    if (error.code == Errc::unavailable) return error;
     arguments.warn(error.message + "; taking a full backup");
     return full();
   };
@@ -246,8 +251,10 @@ Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cl
   if (arguments.keep_ms > 0) remove_old_files(arguments, cluster, writer);
   if (const auto pages = page_files_in(arguments.path); pages && pages->empty())
     NewestMark::forget(arguments.path);
-  if (const Status recorded = record_files(arguments.path); !recorded)
-    arguments.warn(recorded.error().message);
+  if (const Status recorded = record_files(writer); !recorded) arguments.warn(recorded.error().message);
+  if (!arguments.follow)
+    if (const Status merged = merge_page_parts(arguments.path, UINT64_MAX, wall_now_ms()); !merged)
+      arguments.warn(merged.error().message);
   return added->envelope;
 }
 

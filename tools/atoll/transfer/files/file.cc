@@ -5,10 +5,14 @@
 #include <sys/stat.h>
 
 #include <cerrno>
+#include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <filesystem>
 
 #include "crdt/base/big_endian.h"
+#include "tools/atoll/transfer/files/location.h"
+#include "tools/atoll/transfer/files/s3_object.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -22,6 +26,10 @@ bool may_repeat_call(int fd, short event) {
   if (errno != EAGAIN) return errno == EINTR;
   pollfd waiting{fd, event, 0};
   return ::poll(&waiting, 1, -1) >= 0 || errno == EINTR;
+}
+
+std::string path_of_descriptor(const Descriptor& file) {
+  return "/proc/self/fd/" + std::to_string(file.get());
 }
 
 Status visit_records(BytesView block, const std::function<Status(BytesView)>& visit) {
@@ -43,7 +51,57 @@ Error system_error(const std::string& verb, const std::string& name) {
   return {code, "cannot " + verb + " " + name + ": " + std::strerror(number)};
 }
 
+File File::reading(std::string name, uint64_t size, Read read) {
+  File file(Descriptor(), std::move(name));
+  file.size_ = size;
+  file.read_ = std::move(read);
+  return file;
+}
+
+// A file that grows or vanishes would make the programs fail that copy the folder, so a draft has no name.
+Result<File> File::draft(const std::string& path) {
+  if (is_in_bucket(path)) return File(Descriptor(), path);
+  const std::string folder = folder_of(path);
+  Descriptor unnamed(::open(folder.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, kOwnerOnly));
+  if (unnamed.valid() && ::access(path_of_descriptor(unnamed).c_str(), F_OK) == 0)
+    return File(std::move(unnamed), path);
+  const std::string hidden = path_in(folder, ".draft" + std::filesystem::path(path).extension().string());
+  ::unlink(hidden.c_str());  // An interrupted process has left it.
+  auto file = create(hidden, kOwnerOnly);
+  if (!file) return file;
+  file->name_ = path;
+  file->draft_path_.reset(new std::string(hidden), [](const std::string* own) {
+    ::unlink(own->c_str());
+    delete own;
+  });
+  return file;
+}
+
+ObjectWriter& File::upload() {
+  if (!upload_) upload_ = std::make_shared<ObjectWriter>(name_);
+  ensure(upload_->path() == name_, "an object has its name before the first write");
+  return *upload_;
+}
+
+Status File::publish() {
+  if (!descriptor_.valid()) return upload().finish();
+  if (Status synced = sync(); !synced) return synced;
+  if (::access(name_.c_str(), F_OK) == 0) return {Errc::io, "cannot create " + name_ + ": the file exists"};
+  const int named = draft_path_ ? ::rename(draft_path_->c_str(), name_.c_str())
+                                : ::linkat(AT_FDCWD, path_of_descriptor(descriptor_).c_str(), AT_FDCWD,
+                                           name_.c_str(), AT_SYMLINK_FOLLOW);
+  if (named != 0) return system_error("create", name_);
+  const Status synced = sync();  // The number of links belongs to the file.
+  return synced ? sync_folder(folder_of(name_)) : synced;
+}
+
 Result<File> File::open(const std::string& path) {
+  if (is_in_bucket(path)) {
+    auto object = ObjectReader::open(path);
+    if (!object) return object.error();
+    const uint64_t size = object->size();
+    return reading(path, size, std::bind_front(&ObjectReader::read, std::move(*object)));
+  }
   const std::string name = path == "-" ? "standard input" : path;
   Descriptor descriptor(path == "-" ? ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
                                     : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
@@ -78,6 +136,7 @@ Result<File> File::create(const std::string& path, unsigned permissions) {
 }
 
 Result<File> File::temporary(const std::string& folder) {
+  if (is_in_bucket(folder)) return temporary({});
   const char* const from_environment = std::getenv("TMPDIR");
   const bool has_default = from_environment != nullptr && *from_environment != '\0';
   const std::string in = !folder.empty() ? folder : has_default ? from_environment : "/tmp";
@@ -97,6 +156,7 @@ Result<File> File::standard_output() {
 }
 
 Status File::read(uint64_t offset, size_t bytes, Bytes& out) const {
+  if (read_) return read_(offset, bytes, out);
   out.resize(bytes);
   for (size_t have = 0; have < bytes;) {
     const ssize_t got =
@@ -111,6 +171,10 @@ Status File::read(uint64_t offset, size_t bytes, Bytes& out) const {
 }
 
 Status File::write(BytesView bytes) {
+  if (!descriptor_.valid()) {
+    size_ += bytes.size();
+    return upload().write(bytes);
+  }
   Bytes encrypted;
   if (cipher_) {
     cipher_->apply(size_, encrypted.assign(bytes));
@@ -128,13 +192,13 @@ Status File::write(BytesView bytes) {
 
 // A pipe refuses the call, and sync() reports the errors of a disk.
 void File::start_write_back() {
-  if (size_ - written_back_ < kWriteBackBytes) return;
+  if (!descriptor_.valid() || size_ - written_back_ < kWriteBackBytes) return;
   written_back_ = size_;
   ::sync_file_range(descriptor_.get(), 0, 0, SYNC_FILE_RANGE_WRITE);
 }
 
 Status File::sync() {
-  if (::fsync(descriptor_.get()) == 0 || errno == EINVAL) return ok();
+  if (!descriptor_.valid() || ::fsync(descriptor_.get()) == 0 || errno == EINVAL) return ok();
   return system_error("sync", name_);
 }
 

@@ -1,8 +1,9 @@
 #pragma once
-// An open file whose errors name it, and a buffer that overflows into a temporary file.
+// An open file or S3 object whose errors name it, and a buffer that overflows into a temporary file.
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -18,13 +19,22 @@ namespace atolldb::tools::backup {
 // Describes the failure in `errno`, as in "cannot write NAME: No space left on device".
 Error system_error(const std::string& verb, const std::string& name);
 
+class ObjectWriter;
+
 class File {
  public:
+  using Read = std::function<Status(uint64_t offset, size_t bytes, Bytes& out)>;
+
   // "-" is standard input. A pipe is first copied to a temporary file, so that it can be read repeatedly.
   static Result<File> open(const std::string& path);
-  // Fails if the path exists.
+  static File reading(std::string name, uint64_t size, Read read);
+  // Begins a file that appears only in publish(). Before the first write, set_name() may choose another name
+  // in the same folder. A folder can have one draft at a time for each extension.
+  static Result<File> draft(const std::string& path);
+  // Fails if the local path exists.
   static Result<File> create(const std::string& path, unsigned permissions);
-  // The file has no name, and only this process can decrypt it. An empty `folder` means TMPDIR, or /tmp.
+  // The file has no name, and only this process can decrypt it. An empty `folder`, or one in a bucket, means
+  // TMPDIR, or /tmp.
   static Result<File> temporary(const std::string& folder);
   static Result<File> standard_output();
 
@@ -40,16 +50,24 @@ class File {
   void start_write_back();
   // Succeeds for pipes and devices, which have nothing to sync.
   Status sync();
+  // Gives a draft its name, and returns when the file is durable.
+  Status publish();
 
  private:
   File(Descriptor descriptor, std::string name)
       : descriptor_(std::move(descriptor)), name_(std::move(name)) {}
   Result<File> copy() const;
+  ObjectWriter& upload();
 
   Descriptor descriptor_;
   std::string name_;
   uint64_t size_ = 0, written_back_ = 0;
   std::optional<ScratchCipher> cipher_;  // Only a temporary file has it.
+  // Without a descriptor, one of these two members does the work.
+  Read read_;
+  std::shared_ptr<ObjectWriter> upload_;
+  // Where the file system has no unnamed files, a draft has this path, and removes it in the end.
+  std::shared_ptr<const std::string> draft_path_;
 };
 
 // A backup may hold all data unencrypted.

@@ -1,13 +1,10 @@
 #include "tools/atoll/transfer/files/folder.h"
 
-#include <fcntl.h>
-#include <sys/file.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstdio>
-#include <filesystem>
+#include <map>
+#include <mutex>
 #include <tuple>
 
 #include "tools/atoll/base/times.h"
@@ -15,13 +12,10 @@
 namespace atolldb::tools::backup {
 namespace {
 
-namespace fs = std::filesystem;
-
 constexpr std::string_view kSuffix = ".jsonl.zst", kFullSuffix = "-full.jsonl.zst",
                            kIncrementSuffix = "-incr.jsonl.zst";
-constexpr std::string_view kMarkerPrefix = ".newest-", kPartialName = ".partial", kLockName = ".lock";
+constexpr std::string_view kMarkerPrefix = ".newest-", kPartialName = ".partial";
 constexpr size_t kNumberDigitsMin = 6, kNumberDigitsMax = 18, kNameTimeBytes = 16;
-constexpr unsigned kFolderOwnerOnly = 0700;
 
 std::string name_time(uint64_t time_ms) {
   std::string text = time_of(time_ms);
@@ -35,7 +29,7 @@ std::string digits_of(uint64_t number) {
 }
 
 std::string marker_path(const std::string& folder, uint64_t number) {
-  return fs::path(folder) / (std::string(kMarkerPrefix) + digits_of(number));
+  return path_in(folder, std::string(kMarkerPrefix) + digits_of(number));
 }
 
 std::optional<uint64_t> backup_number_in(const std::string& name) {
@@ -48,6 +42,24 @@ Result<Envelope> envelope_without_cursors(const std::string& path) {
   if (envelope) Bytes().swap(envelope->header.users);
   if (envelope) std::string().swap(envelope->header.topology);
   return envelope;
+}
+
+// A backup reads its folder several times, and each envelope in a bucket costs a request or more. The
+// envelopes of the last reading are therefore kept under the paths and ETags of their objects.
+Status read_envelopes(std::vector<Folder::Entry>& entries) {
+  static std::mutex mutex;
+  static std::map<std::string, Envelope> known;
+  const std::lock_guard guard(mutex);
+  std::map<std::string, Envelope> present;
+  for (Folder::Entry& entry : entries) {
+    const std::string version = entry.path + entry.listed.etag;
+    const auto found = known.find(version);
+    entry.envelope = found != known.end() ? found->second : envelope_without_cursors(entry.path);
+    if (!entry.envelope && is_store_failure(entry.envelope.error())) return entry.envelope.error();
+    if (entry.envelope && !entry.listed.etag.empty()) present.emplace(version, *entry.envelope);
+  }
+  known = std::move(present);
+  return ok();
 }
 
 bool begins_chain(const Folder::Entry& entry) {
@@ -67,8 +79,8 @@ Result<ChosenBackup> choose_entry(const Folder& folder, size_t index) {
 }
 
 Result<ChosenBackup> choose_file(const std::string& path) {
-  const std::string name = fs::path(path).filename(), parent = fs::path(path).parent_path();
-  if (const auto folder = backup_number_in(name) ? Folder::read(parent.empty() ? "." : parent) : Error{}) {
+  const std::string name = file_name_of(path);
+  if (const auto folder = backup_number_in(name) ? Folder::read(folder_of(path)) : Error{}) {
     const auto found = std::ranges::find(folder->entries(), name, &Folder::Entry::name);
     if (found != folder->entries().end())
       return choose_entry(*folder, static_cast<size_t>(found - folder->entries().begin()));
@@ -79,23 +91,6 @@ Result<ChosenBackup> choose_file(const std::string& path) {
 }
 
 }  // namespace
-
-bool is_folder(const std::string& path) {
-  std::error_code ignored;
-  return path != "-" && fs::is_directory(path, ignored);
-}
-
-Status create_folder(const std::string& path) {
-  if (is_folder(path)) return ok();
-  std::error_code ignored;
-  const fs::path parent = (fs::absolute(path, ignored) / "..").lexically_normal();
-  fs::create_directories(parent, ignored);
-  if (::mkdir(path.c_str(), kFolderOwnerOnly) != 0) {
-    const Error error = system_error("create the folder", path);
-    if (!is_folder(path)) return error;
-  }
-  return sync_folder(parent);
-}
 
 std::string numbered_name(uint64_t number, uint64_t time_ms, std::string_view suffix) {
   return digits_of(number) + "-" + name_time(time_ms) + std::string(suffix);
@@ -109,7 +104,7 @@ std::optional<uint64_t> number_in(const std::string& name, std::string_view suff
 }
 
 std::string time_in_name(const std::string& path) {
-  const std::string name = fs::path(path).filename();
+  const std::string name = file_name_of(path);
   return name.substr(name.find('-') + 1, kNameTimeBytes);
 }
 
@@ -117,36 +112,38 @@ bool is_named_after(const std::string& path, uint64_t time_ms) {
   return time_in_name(path) > name_time(time_ms);
 }
 
-void Folder::read_markers() {
-  std::error_code error;
-  for (fs::directory_iterator at(path_, error), end; !error && at != end; at.increment(error)) {
-    const std::string name = at->path().filename();
-    const std::string digits = name.starts_with(kMarkerPrefix) ? name.substr(kMarkerPrefix.size()) : "";
+Status Folder::read_markers() {
+  const auto files = list_files(path_, kMarkerPrefix);
+  if (!files) return files.error();
+  for (const ListedFile& file : *files) {
+    const std::string digits = file.name.substr(kMarkerPrefix.size());
     if (digits.empty() || digits.size() > kNumberDigitsMax ||
         digits.find_first_not_of("0123456789") != std::string::npos)
       continue;
-    markers_.push_back(at->path());
-    marked_number_ = std::max<uint64_t>(marked_number_, std::stoull(digits));
+    markers_.push_back(path_in(path_, file.name));
+    if (std::stoull(digits) < marked_number_) continue;
+    marked_number_ = std::stoull(digits);
+    marked_ns_ = file.modified_ns;
   }
+  return ok();
 }
 
 // The markers are read first, because a writer may add a backup and its marker meanwhile.
 Result<Folder> Folder::read(const std::string& path) {
   Folder folder;
   folder.path_ = path;
-  folder.read_markers();
-  std::error_code error;
-  for (fs::directory_iterator at(path, error), end; !error && at != end; at.increment(error)) {
-    const std::string name = at->path().filename();
-    if (const auto number = backup_number_in(name))
-      folder.entries_.push_back({name, at->path(), *number, envelope_without_cursors(at->path())});
-    else if (name.ends_with(kSuffix) && !name.starts_with('.'))
-      folder.misnamed_.push_back(at->path());
+  if (Status read = folder.read_markers(); !read) return read.error();
+  const auto files = list_files(path);
+  if (!files) return files.error();
+  for (const ListedFile& file : *files) {
+    if (const auto number = backup_number_in(file.name))
+      folder.entries_.push_back({file.name, path_in(path, file.name), *number, Error(), file});
+    else if (file.name.ends_with(kSuffix) && !file.name.starts_with('.'))
+      folder.misnamed_.push_back(path_in(path, file.name));
   }
-  if (error) return {Errc::io, "cannot read the folder " + path + ": " + error.message()};
+  if (Status read = read_envelopes(folder.entries_); !read) return read.error();
   std::ranges::sort(folder.entries_, {},
                     [](const Entry& entry) { return std::tie(entry.number, entry.name); });
-  std::ranges::sort(folder.misnamed_);
   return folder;
 }
 
@@ -182,6 +179,10 @@ Status Folder::check_newest() const {
 }
 
 uint64_t Folder::next_number() const { return std::max(marked_number_, last_number()) + 1; }
+
+std::string Folder::next_path(uint64_t began_ms, bool is_full) const {
+  return path_in(path_, numbered_name(next_number(), began_ms, is_full ? kFullSuffix : kIncrementSuffix));
+}
 
 Status Folder::check_link(size_t index) const {
   const Entry& entry = entries_[index];
@@ -225,18 +226,10 @@ bool Folder::is_worn_out(size_t first) const {
          increment_bytes > entries_[first].envelope->summary.bytes;
 }
 
-// Both times come from the file system's clock. Unlike a modification time, a change time cannot be set.
 bool Folder::was_touched(size_t first) const {
-  struct stat marker {};
-  if (::stat(marker_path(path_, last_number()).c_str(), &marker) != 0) return true;
-  for (size_t i = first; i < entries_.size(); ++i) {
-    struct stat file {};
-    if (::stat(entries_[i].path.c_str(), &file) != 0 ||
-        std::tie(file.st_ctim.tv_sec, file.st_ctim.tv_nsec) >
-            std::tie(marker.st_mtim.tv_sec, marker.st_mtim.tv_nsec))
-      return true;
-  }
-  return false;
+  return marked_number_ != last_number() ||
+         std::any_of(entries_.begin() + static_cast<std::ptrdiff_t>(first), entries_.end(),
+                     [this](const Entry& entry) { return entry.listed.changed_ns > marked_ns_; });
 }
 
 Result<size_t> Folder::last_before(uint64_t time_ms) const {
@@ -256,24 +249,10 @@ Result<size_t> Folder::last_before(uint64_t time_ms) const {
 
 Result<FolderWriter> FolderWriter::lock(const std::string& path) {
   if (Status created = create_folder(path); !created) return created.error();
-  const std::string lock_path = fs::path(path) / kLockName;
-  Descriptor lock(::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kOwnerOnly));
-  if (!lock.valid()) return system_error("create", lock_path);
-  if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
-    if (errno != EWOULDBLOCK) return system_error("lock", lock_path);
-    return {Errc::busy, "another `atoll backup` is writing to " + path + "; wait until it has ended"};
-  }
-  auto folder = Folder::read(path);
+  auto lock = FolderLock::take(path);
+  auto folder = lock ? Folder::read(path) : lock.error();
   if (!folder) return folder.error();
-  return FolderWriter(std::move(lock), std::move(*folder));
-}
-
-bool FolderWriter::has_lock() const {
-  struct stat held {
-  }, named{};
-  return ::fstat(lock_.get(), &held) == 0 &&
-         ::stat((fs::path(folder_.path()) / kLockName).c_str(), &named) == 0 && held.st_dev == named.st_dev &&
-         held.st_ino == named.st_ino;
+  return FolderWriter(std::move(*lock), std::move(*folder));
 }
 
 Status FolderWriter::refresh() {
@@ -286,40 +265,47 @@ Status FolderWriter::refresh() {
 // Version 0.4 takes encrypted backups for damaged files, and would add an unencrypted backup. It cannot
 // create its temporary file where a folder has that name. The note also makes tools copy that folder.
 Status FolderWriter::bar_older_versions() const {
-  const std::string barrier = fs::path(folder_.path()) / kPartialName;
-  if (is_folder(barrier)) return ok();
+  const std::string barrier = path_in(folder_.path(), kPartialName);
+  if (is_in_bucket(barrier) || is_folder(barrier)) return ok();
   ::unlink(barrier.c_str());
   if (Status created = create_folder(barrier); !created) return created;
-  auto note = File::create(barrier + "/README", kOwnerOnly);
-  if (!note) return note.error();
-  return note->write(
+  return store_file(
+      barrier + "/README",
       "This folder stops Atoll 0.4 from adding unencrypted backups to the encrypted backups.\n");
 }
 
-Result<Folder::Entry> FolderWriter::add(const std::function<Result<Envelope>(File&)>& write) {
-  std::string partial = fs::path(folder_.path()) / kPartialName;
-  if (is_folder(partial)) partial += "-backup";
-  ::unlink(partial.c_str());  // An interrupted backup has left it.
-  auto file = File::create(partial, kOwnerOnly);
-  Result<Envelope> envelope = file ? write(*file) : file.error();
-  if (!envelope) {
-    ::unlink(partial.c_str());
-    return envelope.error();
-  }
-  const uint64_t number = folder_.next_number();
-  const std::string name = numbered_name(number, envelope->header.began_ms,
-                                         envelope->header.is_full() ? kFullSuffix : kIncrementSuffix);
-  const std::string path = fs::path(folder_.path()) / name;
-  if (::rename(partial.c_str(), path.c_str()) != 0) return system_error("create", path);
-  if (Status synced = sync_folder(folder_.path()); !synced) return synced.error();
-  mark_newest(number);
-  return Folder::Entry{name, path, number, std::move(envelope)};
+// A process may stall for longer than its lease at any point, so the folder is checked as well.
+Status FolderWriter::confirm_sole_writer() {
+  if (Status held = lock_->confirm(); !held) return held;
+  const auto files = list_files(folder_.path());
+  if (!files) return files.error();
+  for (const ListedFile& file : *files)
+    if (backup_number_in(file.name).value_or(0) >= folder_.next_number())
+      return {Errc::busy, "another program has added " + file.name + " to " + folder_.path()};
+  return ok();
 }
 
-// The backup is complete without its marker, so a failure only leaves the earlier marker in place.
-void FolderWriter::mark_newest(uint64_t number) const {
-  if (!File::create(marker_path(folder_.path(), number), kOwnerOnly) || !sync_folder(folder_.path())) return;
-  for (const std::string& marker : folder_.markers()) ::unlink(marker.c_str());
+Result<Folder::Entry> FolderWriter::add(const std::function<Result<Envelope>(File&)>& write) {
+  // An interrupted backup of version 0.6 leaves one of these files.
+  if (!is_in_bucket(folder_.path()))
+    for (const char* ending : {"", "-backup"})
+      ::unlink((path_in(folder_.path(), kPartialName) + ending).c_str());
+  auto file = File::draft(folder_.next_path(wall_now_ms(), true));
+  Result<Envelope> envelope = file ? write(*file) : file.error();
+  if (!envelope) return envelope.error();
+  const std::string path = folder_.next_path(envelope->header.began_ms, envelope->header.is_full());
+  file->set_name(path);
+  Status published = confirm_sole_writer();
+  if (published) published = file->publish();
+  if (!published) return published.error();
+  return Folder::Entry{file_name_of(path), path, folder_.next_number(), std::move(envelope)};
+}
+
+Status FolderWriter::mark_newest(const std::string& content) const {
+  Status status = store_file(marker_path(folder_.path(), folder_.next_number()), content);
+  for (const std::string& marker : folder_.markers())
+    if (status) status = remove_file(marker);
+  return status;
 }
 
 // Removes the newest file of a chain first, so that an interruption leaves a shorter chain, and no gap.
@@ -333,7 +319,7 @@ Result<size_t> FolderWriter::remove_chains_before(uint64_t time_ms) {
     const bool ends_older_chain = index + 1 < entries.size() && begins_chain(entries[index + 1]);
     if (ends_older_chain) is_old = ended_before(entries[index], time_ms);
     if (!is_old) continue;
-    if (::unlink(entries[index].path.c_str()) != 0) return system_error("remove", entries[index].path);
+    if (Status gone = remove_file(entries[index].path); !gone) return gone.error();
     ++removed;
   }
   return removed;

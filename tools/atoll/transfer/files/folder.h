@@ -6,11 +6,14 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "tools/atoll/transfer/files/chain.h"
+#include "tools/atoll/transfer/files/folder_lock.h"
+#include "tools/atoll/transfer/files/location.h"
 
 namespace atolldb::tools::backup {
 
@@ -21,6 +24,7 @@ class Folder {
     std::string name, path;
     uint64_t number = 0;
     Result<Envelope> envelope;  // The checksum is unchecked, and the large fields are left out.
+    ListedFile listed = {};
 
     bool is_encrypted() const { return envelope && envelope->header.is_encrypted(); }
   };
@@ -48,6 +52,7 @@ class Folder {
   // Returns whether a file of that chain has been written to or replaced since the newest backup ended.
   bool was_touched(size_t first) const;
   uint64_t next_number() const;
+  std::string next_path(uint64_t began_ms, bool is_full) const;
   // The paths of the files that record the newest backup. An interruption or a copy can leave several.
   const std::vector<std::string>& markers() const { return markers_; }
   std::string newest_marker() const;
@@ -55,13 +60,14 @@ class Folder {
   Result<size_t> last_before(uint64_t time_ms) const;
 
  private:
-  void read_markers();
+  Status read_markers();
   uint64_t last_number() const { return entries_.empty() ? 0 : entries_.back().number; }
 
   std::string path_;
   std::vector<Entry> entries_;
   std::vector<std::string> misnamed_, markers_;
   uint64_t marked_number_ = 0;
+  int64_t marked_ns_ = 0;
 };
 
 // The right to add and remove the backups of a folder, which one process has at a time.
@@ -72,23 +78,29 @@ class FolderWriter {
 
   // Reads the folder again.
   Status refresh();
-  // Returns false if the lock's file or the whole folder has been removed or replaced.
-  bool has_lock() const;
+  // Fails if the lock has been removed or taken over. Any thread may call this function.
+  Status check_lock() const { return lock_->check(); }
+  // Also asks the store.
+  Status confirm_lock() { return lock_->confirm(); }
   // Returns the backups from the time of locking or refreshing.
   const Folder& folder() const { return folder_; }
   // Makes the backups of versions without encryption fail in this folder.
   Status bar_older_versions() const;
-  // Lets `write` fill a new file, and returns the file's path. A failure leaves no file behind.
+  // Lets `write` fill a new file, which in a bucket it must first name after Folder::next_path(). A failure
+  // leaves no file behind.
   Result<Folder::Entry> add(const std::function<Result<Envelope>(File&)>& write);
+  // Records the added backup as the newest one, in a marker with this content.
+  Status mark_newest(const std::string& content) const;
   // Removes each chain whose newest backup ended before the time, except for the newest chain. Returns the
   // number of removed files.
   Result<size_t> remove_chains_before(uint64_t time_ms);
 
  private:
-  FolderWriter(Descriptor lock, Folder folder) : lock_(std::move(lock)), folder_(std::move(folder)) {}
-  void mark_newest(uint64_t number) const;
+  FolderWriter(std::unique_ptr<FolderLock> lock, Folder folder)
+      : lock_(std::move(lock)), folder_(std::move(folder)) {}
+  Status confirm_sole_writer();
 
-  Descriptor lock_;
+  std::unique_ptr<FolderLock> lock_;
   Folder folder_;
 };
 
@@ -101,10 +113,6 @@ struct ChosenBackup {
 // `path` is a folder, one backup file, or "-". In a folder, chooses the newest backup, or the newest one that
 // ended before `before_ms`.
 Result<ChosenBackup> choose_backup(const std::string& path, std::optional<uint64_t> before_ms);
-
-bool is_folder(const std::string& path);
-// Creates a folder that only its owner may read, unless the folder exists.
-Status create_folder(const std::string& path);
 
 // Returns a name such as 000042-20261225T214000Z, followed by `suffix`.
 std::string numbered_name(uint64_t number, uint64_t time_ms, std::string_view suffix);

@@ -1,11 +1,9 @@
 #include "tools/atoll/transfer/files/inventory.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <filesystem>
-#include <fstream>
+#include <map>
+#include <sstream>
 #include <tuple>
 
 #include "tools/atoll/base/times.h"
@@ -15,15 +13,26 @@
 namespace atolldb::tools::backup {
 namespace {
 
-std::string newest_mark_path(const std::string& folder) {
-  return std::filesystem::path(folder) / ".last-mark";
+std::string newest_mark_path(const std::string& folder) { return path_in(folder, ".last-mark"); }
+
+Result<Bytes> read_record(const std::string& path) {
+  constexpr uint64_t kRecordBytesMax = 64U << 20;
+  Bytes text;
+  const auto file = File::open(path);
+  const Status read = file ? file->read(0, std::min(file->size(), kRecordBytesMax), text) : file.error();
+  if (!read && is_store_failure(read.error())) return read.error();
+  return read ? text : Bytes();
 }
 
-// A temporary file that comes and goes would make the programs fail that copy the folder.
-Status write_in_place(const std::string& path, const std::string& text) {
-  const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, kOwnerOnly));
-  if (file.valid() && ::write(file.get(), text.data(), text.size()) == std::ssize(text)) return ok();
-  return system_error("write", path);
+// Returns the sizes of the backups and page files by their paths within the folder.
+Result<std::map<std::string, uint64_t>> sizes_of_files(const Folder& folder) {
+  const auto pages = StoredPages::list(folder.path());
+  if (!pages) return pages.error();
+  std::map<std::string, uint64_t> sizes;
+  for (const Folder::Entry& entry : folder.entries()) sizes[entry.name] = entry.listed.bytes;
+  for (const StoredPages& file : *pages)
+    sizes[path_in(std::string(kPageFolder), file_name_of(file.path))] = file.bytes();
+  return sizes;
 }
 
 // Returns whether these files are the oldest whole chains, together with the page files that rest on them.
@@ -47,60 +56,67 @@ bool are_pruned(const Folder& folder, const std::vector<std::filesystem::path>& 
 
 }  // namespace
 
-Status record_files(const std::string& folder) {
-  const auto backups = Folder::read(folder);
-  auto paths = backups ? page_files_in(folder) : backups.error();
-  if (!paths) return paths.error();
-  if (!paths->empty()) paths->pop_back();  // A follower may still cut or remove the newest page file.
-  for (const Folder::Entry& entry : backups->entries()) paths->push_back(entry.path);
+Status record_files(const FolderWriter& writer) {
+  const auto folder = Folder::read(writer.folder().path());
+  const auto sizes = folder ? sizes_of_files(*folder) : folder.error();
+  if (!sizes) return sizes.error();
   std::string text;
-  for (const std::string& path : *paths) {
-    std::error_code error;
-    const uint64_t bytes = std::filesystem::file_size(path, error);
-    if (error) continue;
-    const std::string name = std::filesystem::path(path).lexically_relative(folder);
+  for (const auto& [name, bytes] : *sizes) {
     JsonObject(text).bytes("file", name).number("bytes", bytes).close();
     text += '\n';
   }
-  return write_in_place(backups->newest_marker(), text);
+  return writer.mark_newest(text);
 }
 
 std::vector<Error> find_lost_files(const Folder& folder) {
+  const auto record = read_record(folder.newest_marker());
+  const auto sizes = record ? sizes_of_files(folder) : record.error();
+  if (!sizes) return {sizes.error()};
   std::vector<Error> lost;
   std::vector<std::filesystem::path> missing;
-  std::ifstream list(folder.newest_marker());
+  std::istringstream list(*record);
   for (std::string line; std::getline(list, line);) {
     JsonMembers members(line);
-    const std::string path = std::filesystem::path(folder.path()) / members.text("file");
-    std::error_code error;
-    const uint64_t expected = members.number("bytes"), found = std::filesystem::file_size(path, error);
-    if (!members.valid() || (!error && found >= expected)) continue;
-    if (error) missing.emplace_back(path);
-    lost.push_back({Errc::not_found, path + (error ? " is missing" : " is truncated") + " (recorded by " +
-                                         folder.newest_marker() + ")"});
+    const std::string name = members.text("file"), path = path_in(folder.path(), name);
+    const uint64_t expected = members.number("bytes");
+    const bool is_missing = !sizes->contains(name);
+    if (!members.valid() || (!is_missing && sizes->at(name) >= expected)) continue;
+    if (is_missing) missing.emplace_back(path);
+    lost.push_back({Errc::not_found, path + (is_missing ? " is missing" : " is truncated") +
+                                         " (recorded by " + folder.newest_marker() + ")"});
   }
   if (missing.size() == lost.size() && are_pruned(folder, missing)) lost.clear();
   return lost;
 }
 
+Status remove_unused_page_file(const FolderWriter& writer) {
+  const auto record = read_record(writer.folder().newest_marker());
+  const auto files = record ? StoredPages::list(writer.folder().path()) : record.error();
+  if (!files) return files.error();
+  if (files->empty() || record->find(file_name_of(files->back().path)) != Bytes::npos) return ok();
+  auto reader = PageReader::open(files->back().path);
+  if (!reader) return reader.error();
+  bool has_base = false;
+  Status walked = reader->walk([&has_base](const PageBlock& block) {
+    has_base = has_base || block.kind == PageBlock::Kind::base;
+    return ok();
+  });
+  const bool may_have_lost_base = reader->has_parts() && reader->tear();
+  if (!walked || has_base || may_have_lost_base || !reader->header().parent.empty()) return walked;
+  return files->back().remove();
+}
+
 NewestMark NewestMark::read(const std::string& folder) {
-  std::ifstream record(newest_mark_path(folder));
-  std::string line;
-  std::getline(record, line);
+  const auto record = read_record(newest_mark_path(folder));
+  const std::string line = record ? record->substr(0, record->find('\n')) : "";
   JsonMembers members(line);
   const NewestMark mark{members.text("file"), members.number("bytes"), members.number("mark_ms")};
   return members.valid() ? mark : NewestMark();
 }
 
-Status NewestMark::write(const std::string& folder) const {
-  constexpr size_t kRecordBytes = 160;
-  std::string text;
-  JsonObject(text).text("file", file).number("bytes", bytes).number("mark_ms", time_ms).close();
-  text.resize(kRecordBytes - 1, ' ');
-  return write_in_place(newest_mark_path(folder), text + '\n');
+void NewestMark::forget(const std::string& folder) {
+  if (!read(folder).file.empty()) (void)remove_file(newest_mark_path(folder));
 }
-
-void NewestMark::forget(const std::string& folder) { ::unlink(newest_mark_path(folder).c_str()); }
 
 Status NewestMark::check(const Folder& folder, const Timeline& timeline) const {
   std::string last;

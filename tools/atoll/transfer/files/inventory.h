@@ -11,20 +11,22 @@
 
 namespace atolldb::tools::backup {
 
-// Lists the folder's files in the marker of its newest backup.
-Status record_files(const std::string& folder);
+// Lists the folder's files in the marker of the backup that the writer has added.
+Status record_files(const FolderWriter& writer);
 // Returns an error for each listed file that is missing or has become shorter. The removal of the oldest
 // whole chains is no error.
 std::vector<Error> find_lost_files(const Folder& folder);
 
-// The latest mark that a follower has called restorable.
+// Removes the newest page file if its follower has ended before its first backup.
+Status remove_unused_page_file(const FolderWriter& writer);
+
+// The latest mark that a follower of version 0.6 has called restorable.
 struct NewestMark {
   std::string file;  // This name is empty if the folder has no record.
   uint64_t bytes = 0, time_ms = 0;
 
   // A follower may be running, so this must be read before the folder's other files.
   static NewestMark read(const std::string& folder);
-  Status write(const std::string& folder) const;
   static void forget(const std::string& folder);
 
   // Fails unless the timeline can restore this mark or a later one.

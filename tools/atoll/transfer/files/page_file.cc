@@ -1,11 +1,8 @@
 #include "tools/atoll/transfer/files/page_file.h"
 
-#include <unistd.h>
 #include <zstd.h>
 
 #include <charconv>
-#include <filesystem>
-#include <map>
 
 #include "crdt/base/base64.h"
 #include "crdt/base/big_endian.h"
@@ -19,7 +16,6 @@
 namespace atolldb::tools::backup {
 namespace {
 
-constexpr std::string_view kPageFolder = "changes", kPageSuffix = ".pages.zst";
 // A block's head is a skippable frame of 37 bytes (RFC 8878, 3.1.2), so `zstd -dc` prints only the lines.
 constexpr BytesView kBlockMagic("\x5a\x2a\x4d\x18\x25\x00\x00\x00", 8);
 constexpr size_t kBlockHeadBytes = 8 + 37, kLinkBytes = 8;
@@ -84,12 +80,8 @@ std::optional<PageRecord> parse_page_record(BytesView line, uint32_t partitions)
   return members.valid() ? std::optional(std::move(record)) : std::nullopt;
 }
 
-std::optional<uint64_t> page_file_number(const std::filesystem::path& path) {
-  return number_in(path.filename(), kPageSuffix);
-}
-
-Status check_page_checksums(const std::string& path) {
-  auto reader = PageReader::open(path);
+Status check_page_checksums(const std::string& part) {
+  auto reader = PageReader::open(page_file_of(part));
   if (!reader) return reader.error();
   Status walked = reader->walk([&](const PageBlock& block) { return reader->check_checksum(block); });
   if (walked && reader->tear()) return reader->damage(reader->whole_bytes(), "the last block has changed");
@@ -99,36 +91,28 @@ Status check_page_checksums(const std::string& path) {
 }  // namespace
 
 Result<std::vector<std::string>> page_files_in(const std::string& folder) {
-  const std::string path = std::filesystem::path(folder) / kPageFolder;
-  std::multimap<uint64_t, std::string> by_number;
-  std::error_code error;
-  for (std::filesystem::directory_iterator at(path, error), end; !error && at != end; at.increment(error))
-    if (const auto number = page_file_number(at->path())) by_number.emplace(*number, at->path());
-  if (error && error != std::errc::no_such_file_or_directory && error != std::errc::not_a_directory)
-    return {Errc::io, "cannot read the folder " + path + ": " + error.message()};
+  const auto files = StoredPages::list(folder);
+  if (!files) return files.error();
   std::vector<std::string> paths;
-  paths.reserve(by_number.size());
-  for (auto& [number, file] : by_number) paths.push_back(std::move(file));
+  paths.reserve(files->size());
+  for (const StoredPages& file : *files) paths.push_back(file.path);
   return paths;
 }
 
-PageWriter::PageWriter(File file) : file_(std::move(file)), watched_(file_.name(), 0, check_page_checksums) {}
-
-Result<PageWriter> PageWriter::create(const std::string& folder, Header header,
-                                      const Recipients& recipients) {
-  const std::filesystem::path path = std::filesystem::path(folder) / kPageFolder;
+Result<PageWriter> PageWriter::create(const std::string& folder, Header header, const Recipients& recipients,
+                                      Duration part_every) {
+  const std::string path = path_in(folder, kPageFolder);
   if (Status created = create_folder(path); !created) return created.error();
-  const auto earlier = page_files_in(folder);
+  const auto earlier = StoredPages::list(folder);
   if (!earlier) return earlier.error();
-  const uint64_t number = earlier->empty() ? 1 : page_file_number(earlier->back()).value_or(0) + 1;
-  auto file = File::create(path / numbered_name(number, header.began_ms, kPageSuffix), kOwnerOnly);
-  if (!file) return file.error();
-  PageWriter writer(std::move(*file));
+  const std::string name =
+      numbered_name(earlier->empty() ? 1 : earlier->back().number + 1, header.began_ms, kPageSuffix);
+  PageWriter writer(PartWriter(path_in(path, name), part_every, check_page_checksums));
   if (!recipients.empty()) writer.stream_ = CipherStream::create(recipients, header.seal);
   writer.lines_ = header_line(header, {}) + '\n';
   if (writer.stream_) writer.stream_->bind_to(writer.lines_);
   Status status = writer.write_block(PageBlock::Kind::header);
-  if (status) status = sync_folder(path);
+  if (status) status = writer.parts_.flush();
   if (!status) return status.error();
   return writer;
 }
@@ -179,6 +163,7 @@ Status PageWriter::add_mark(const Mark& mark) {
 Result<std::string> PageWriter::finish() {
   if (!lines_.empty())
     if (Status written = write_block(PageBlock::Kind::changes); !written) return written.error();
+  if (Status stored = parts_.flush(); !stored) return stored.error();
   return std::to_string(link_);
 }
 
@@ -190,7 +175,7 @@ Status PageWriter::write_block(PageBlock::Kind kind, const Mark& mark) {
   frame.resize(bytes);
   if (stream_ && !is_readable_kind(kind))
     frame = stream_->encrypt(
-        frame, context_of_block(kind, file_.size() + kBlockHeadBytes, mark.time_ms, mark.asked_ms));
+        frame, context_of_block(kind, parts_.size() + kBlockHeadBytes, mark.time_ms, mark.asked_ms));
   lines_.clear();
   Bytes block(kBlockMagic);
   block += static_cast<char>(kind);
@@ -199,14 +184,18 @@ Status PageWriter::write_block(PageBlock::Kind kind, const Mark& mark) {
     append_big_endian(block, number);
   link_ = next_link(link_, block);
   append_big_endian(block, link_);
-  if (Status intact = watched_.check(); !intact) return intact;
-  if (Status written = file_.write(block += frame); !written) return written;
-  Status synced = file_.sync();
-  watched_.note_written(file_.size());
-  return synced;
+  return parts_.append(block += frame, mark.time_ms <= mark.asked_ms + kRestoreLagMsMax ? mark.time_ms : 0);
 }
 
 Result<PageReader> PageReader::open(const std::string& path, const Keyring* keys) {
+  if (number_in(file_name_of(path), kPageSuffix)) {
+    const auto stored = StoredPages::find(path);
+    if (!stored) return stored.error();
+    PageReader reader(stored->open(), keys);
+    reader.named_bytes_ = stored->named_bytes;
+    reader.has_lost_much_ = stored->has_lost_much();
+    return reader;
+  }
   auto file = File::open(path);
   if (!file) return file.error();
   return PageReader(std::move(*file), keys);
@@ -217,6 +206,9 @@ Error PageReader::damage(uint64_t offset, const std::string& reason) const {
 }
 
 std::optional<std::string> PageReader::tear() const {
+  if (offset_ < named_bytes_)
+    return file_.name() + " has a missing or damaged part at byte " + std::to_string(offset_) +
+           "; only the pages before it can be restored";
   if (offset_ == file_.size()) return std::nullopt;
   return file_.name() + " ends with a torn page at byte " + std::to_string(offset_) +
          ", as a crash or a full disk leaves it; only the pages before it can be restored";
@@ -227,6 +219,7 @@ Status PageReader::walk(const std::function<Status(const PageBlock&)>& visit, ui
     const auto found = next();
     if (!found) return found.error();
     const std::optional<PageBlock>& block = *found;
+    if (!block && has_lost_much_) return damage(offset_, "a part is missing or truncated");
     if (!block) break;
     if (Status visited = visit(*block); !visited) return visited;
   }
@@ -333,27 +326,6 @@ Status PageReader::read(const PageBlock& block, const std::function<Status(const
     rest.remove_prefix(end + 1);
   }
   return ok();
-}
-
-Result<std::optional<std::string>> tidy_page_files(const std::string& folder) {
-  const auto paths = page_files_in(folder);
-  if (!paths) return paths.error();
-  if (paths->empty()) return std::optional<std::string>();
-  const std::string& path = paths->back();
-  auto reader = PageReader::open(path);
-  if (!reader) return reader.error();
-  bool has_base = false;
-  const Status walked = reader->walk([&has_base](const PageBlock& block) {
-    has_base = has_base || block.kind == PageBlock::Kind::base;
-    return ok();
-  });
-  if (!walked) return walked.error();
-  if (!has_base && reader->header().parent.empty()) {
-    if (::unlink(path.c_str()) != 0) return system_error("remove", path);
-  } else if (reader->tear() && ::truncate(path.c_str(), static_cast<off_t>(reader->whole_bytes())) != 0) {
-    return system_error("truncate", path);
-  }
-  return reader->tear();
 }
 
 }  // namespace atolldb::tools::backup

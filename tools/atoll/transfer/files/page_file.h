@@ -1,7 +1,7 @@
 #pragma once
 // The files to which `atoll backup --follow` appends the pages of the change feed
-// (docs/internals/formats/backup.md). A file is a sequence of checksummed blocks. Each block is synced before
-// the next one is written, so a crash can tear only the last block. This format is stored data.
+// (docs/internals/formats/backup.md). A file is a sequence of checksummed blocks. It is stored in parts while
+// it grows. This format is stored data.
 
 #include <cstdint>
 #include <functional>
@@ -12,9 +12,12 @@
 
 #include "tools/atoll/transfer/files/envelope.h"
 #include "tools/atoll/transfer/files/file.h"
-#include "tools/atoll/transfer/files/watched_file.h"
+#include "tools/atoll/transfer/files/page_parts.h"
 
 namespace atolldb::tools::backup {
+
+// A time can be restored only if the result has every write that was acknowledged this long before it.
+inline constexpr uint64_t kRestoreLagMsMax = 2'000;
 
 // Describes the latest complete pages of all partitions.
 struct Mark {
@@ -56,8 +59,9 @@ struct PageRecord {
 class PageWriter {
  public:
   // Adds a file to the folder of backups. Header::parent is the link() of the file that it continues, if any.
+  // With `part_every`, the caller must poll parts().
   static Result<PageWriter> create(const std::string& folder, Header header,
-                                   const Recipients& recipients = {});
+                                   const Recipients& recipients = {}, Duration part_every = {});
 
   Status add(const Line& change);
   // The changes that follow replace the whole partition.
@@ -70,16 +74,15 @@ class PageWriter {
   Status add_mark(const Mark& mark);
   // Writes what is buffered, and returns the file's link().
   Result<std::string> finish();
-  // Each write checks the file first.
-  WatchedFile& watched() { return watched_; }
+  // The labels are the times of the marks that can be restored.
+  PartWriter& parts() { return parts_; }
 
  private:
-  explicit PageWriter(File file);
+  explicit PageWriter(PartWriter parts) : parts_(std::move(parts)) {}
   Status write_base(const std::string& sha256, const ByRegion& lacks);
   Status write_block(PageBlock::Kind kind, const Mark& mark = {});
 
-  File file_;
-  WatchedFile watched_;
+  PartWriter parts_;
   std::string lines_;
   std::optional<CipherStream> stream_;
   uint64_t link_ = 0;
@@ -103,8 +106,11 @@ class PageReader {
   // Identifies all blocks that walk() has visited.
   std::string link() const { return std::to_string(link_); }
   uint64_t whole_bytes() const { return offset_; }
-  // Returns a sentence if the file ends with a torn block. Requires: walk() has reached the end.
+  // Returns a sentence if the file ends with a torn block, or lacks one of its last parts. Requires: walk()
+  // has reached the end.
   std::optional<std::string> tear() const;
+  // A crash cannot tear such a file.
+  bool has_parts() const { return named_bytes_ > 0; }
   Error damage(uint64_t offset, const std::string& reason) const;
 
  private:
@@ -119,11 +125,8 @@ class PageReader {
   const Keyring* keys_;
   std::optional<CipherStream> stream_;
   Header header_;
-  uint64_t offset_ = 0, link_ = 0;
+  uint64_t offset_ = 0, link_ = 0, named_bytes_ = 0;
+  bool has_lost_much_ = false;
 };
-
-// Cuts a torn block off the folder's newest page file, and returns PageReader::tear(). Removes that file if
-// its follower has ended before its first backup. Requires: the caller has locked the folder.
-Result<std::optional<std::string>> tidy_page_files(const std::string& folder);
 
 }  // namespace atolldb::tools::backup

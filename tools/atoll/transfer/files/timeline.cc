@@ -1,7 +1,5 @@
 #include "tools/atoll/transfer/files/timeline.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <utility>
 
@@ -24,8 +22,12 @@ size_t count_begun_by(const std::vector<std::string>& paths, uint64_t time_ms, u
 
 Timeline::Timeline(const Folder& folder, std::vector<std::string> paths, Reading reading)
     : paths_(std::move(paths)) {
-  for (size_t file = 0; file < paths_.size(); ++file)
-    if (const Status read = read_file(folder, file, reading); !read) problems_.push_back(read.error());
+  for (size_t file = 0; file < paths_.size(); ++file) {
+    const Status read = read_file(folder, file, reading);
+    if (read) continue;
+    problems_.push_back(read.error());
+    if (is_store_failure(read.error())) break;
+  }
 }
 
 Status Timeline::read_file(const Folder& folder, size_t file, Reading reading) {
@@ -45,7 +47,10 @@ Status Timeline::read_file(const Folder& folder, size_t file, Reading reading) {
   });
   if (!walked) return walked;
   link_ = reader->link();
-  if (auto tear = reader->tear()) tears_.push_back(std::move(*tear));
+  if (const auto tear = reader->tear()) {
+    tears_.push_back(*tear);
+    if (reader->has_parts()) lost_ends_.push_back(*tear);
+  }
   return ok();
 }
 
@@ -93,6 +98,8 @@ void Timeline::take_mark(const PageBlock& mark, size_t file) {
   spans_.back().until_ms = mark.time_ms;
   spans_.back().last_offset = mark.offset;
   restorable_bytes_ = mark.offset + mark.bytes;
+  earlier_problems_ = problems_.size();
+  earlier_tears_ = tears_.size();
 }
 
 std::vector<Timeline::Span> Timeline::find(uint64_t time_ms) const {
@@ -139,14 +146,18 @@ Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, uin
   // A file that cannot be read now may be needed.
   for (const Error& problem : timeline.problems())
     if (problem.code != Errc::corrupt) return problem;
+  for (const Folder::Entry& entry : folder.entries())
+    if (!entry.envelope && entry.envelope.error().code == Errc::io) return entry.envelope.error();
   uint64_t keep_from_ms = time_ms;
   for (const Timeline::Span& span : timeline.spans()) {
     if (span.until_ms < time_ms || (span.until_ms > now_ms && span.file + 1 < begun)) continue;
     old_files = std::min(old_files, span.first_file);
     keep_from_ms = std::min(keep_from_ms, folder.entries()[span.base].envelope->summary.ended_ms);
   }
-  for (size_t file = 0; file < old_files; ++file)
-    if (::unlink((*paths)[file].c_str()) != 0) return system_error("remove", (*paths)[file]);
+  for (size_t file = 0; file < old_files; ++file) {
+    const auto stored = StoredPages::find((*paths)[file]);
+    if (Status removed = stored ? stored->remove() : stored.error(); !removed) return removed.error();
+  }
   return keep_from_ms;
 }
 

@@ -12,9 +12,6 @@
 
 namespace atolldb::tools::backup {
 
-// A time can be restored only if the result has every write that was acknowledged this long before it.
-inline constexpr uint64_t kRestoreLagMsMax = 2'000;
-
 class Timeline {
  public:
   // Consecutive times that are restored from one backup and the marks of one file.
@@ -49,6 +46,11 @@ class Timeline {
   // Returns the errors of damaged and missing files.
   const std::vector<Error>& problems() const { return problems_; }
   const std::vector<std::string>& tears() const { return tears_; }
+  // Returns those tears that no crash explains.
+  const std::vector<std::string>& lost_ends() const { return lost_ends_; }
+  // These functions return whether the last problem, or the last tear, lies behind the last span.
+  bool ends_with_problem() const { return problems_.size() > earlier_problems_; }
+  bool ends_with_tear() const { return tears_.size() > earlier_tears_; }
 
  private:
   Status read_file(const Folder& folder, size_t file, Reading reading);
@@ -60,7 +62,8 @@ class Timeline {
   std::vector<std::string> paths_;
   std::vector<Span> spans_;
   std::vector<Error> problems_;
-  std::vector<std::string> tears_;
+  std::vector<std::string> tears_, lost_ends_;
+  size_t earlier_problems_ = 0, earlier_tears_ = 0;
   std::vector<Lack> lacks_;
   uint64_t restorable_bytes_ = 0;
   // These fields are the state of reading.

@@ -1,12 +1,14 @@
 #pragma once
 // Notices that another program has removed, truncated or overwritten a file.
 
+#include <algorithm>
 #include <cstdint>
 #include <filesystem>
 #include <string>
 #include <utility>
+#include <vector>
 
-#include "crdt/base/result.h"
+#include "tools/atoll/transfer/files/location.h"
 
 namespace atolldb::tools::backup {
 
@@ -14,27 +16,31 @@ class WatchedFile {
  public:
   using Verify = Status (*)(const std::string& path);
 
-  WatchedFile(std::string path, uint64_t bytes, Verify verify) : path_(std::move(path)), verify_(verify) {
-    note_written(bytes);
+  WatchedFile(std::string path, uint64_t bytes, Verify verify)
+      : path_(std::move(path)), verify_(verify), bytes_(bytes), modified_(modified()) {}
+
+  // Checks files in a bucket, with one listing for each run of files of one folder.
+  static Status check_listed(const std::vector<WatchedFile>& files) {
+    std::string folder;
+    Result<std::vector<ListedFile>> listed = Error();
+    for (const WatchedFile& file : files) {
+      if (folder != folder_of(file.path_)) listed = list_files(folder = folder_of(file.path_));
+      if (!listed) return listed.error();
+      const auto found = std::ranges::find(*listed, file_name_of(file.path_), &ListedFile::name);
+      if (found == listed->end()) return {Errc::not_found, file.path_ + " is gone"};
+      if (found->bytes != file.bytes_) return file.wrong_size(found->bytes);
+    }
+    return ok();
   }
 
-  const std::string& path() const { return path_; }
-  uint64_t bytes() const { return bytes_; }
-  void note_written(uint64_t bytes) {
-    bytes_ = bytes;
-    modified_ = modified();
-  }
-
-  // Reads the file only if its modification time has changed. Some network file systems update that time
-  // late, so it is ignored after a few false alarms.
+  // Checks a local file, and reads it only if its modification time has changed. Some network file systems
+  // update that time late, so it is ignored after a few false alarms.
   Status check() {
     constexpr int kFalseAlarmsMax = 3;
     std::error_code error;
     const uint64_t found = std::filesystem::file_size(path_, error);
     if (error) return {Errc::not_found, path_ + " is gone: " + error.message()};
-    if (found != bytes_)
-      return {Errc::corrupt, path_ + " was changed by another program: found " + std::to_string(found) +
-                                 " bytes, expected " + std::to_string(bytes_)};
+    if (found != bytes_) return wrong_size(found);
     if (false_alarms_ == kFalseAlarmsMax || modified() == modified_) return ok();
     ++false_alarms_;
     modified_ = modified();
@@ -42,6 +48,11 @@ class WatchedFile {
   }
 
  private:
+  Error wrong_size(uint64_t found) const {
+    return {Errc::corrupt, path_ + " was changed by another program: found " + std::to_string(found) +
+                               " bytes, expected " + std::to_string(bytes_)};
+  }
+
   std::filesystem::file_time_type modified() const {
     std::error_code ignored;
     return std::filesystem::last_write_time(path_, ignored);
