@@ -21,10 +21,21 @@ struct PieceValue {
   // The hybrid logical timestamp of its write. It is 0 for a sum that includes increments, and for a value
   // that a person has written into a file.
   uint64_t stamp = 0;
-  // The expiry time of a string's losing sibling; 0: never. All other values expire with their piece.
+  // The expiry time of a string's losing sibling; 0: never. See expiry_of() for all other values.
   uint64_t until_ms = 0;
   friend bool operator==(const PieceValue&, const PieceValue&) = default;
   void fields(auto& io) { io(value, stamp, until_ms); }
+};
+
+// The expiry times that a value has from its key and from its field; 0: never.
+struct PieceExpiry {
+  uint64_t key_ms = 0, field_ms = 0;
+  // Returns the earlier time, or UINT64_MAX.
+  uint64_t end_ms() const {
+    return std::min(key_ms == 0 ? UINT64_MAX : key_ms, field_ms == 0 ? UINT64_MAX : field_ms);
+  }
+  friend bool operator==(const PieceExpiry&, const PieceExpiry&) = default;
+  void fields(auto& io) { io(key_ms, field_ms); }
 };
 
 // A string, one member of a set, or one field of a map. A member of a sorted set is like a field whose values
@@ -39,10 +50,17 @@ struct PieceItem {
   // Names the increments that the first value includes (context_codec.h). Empty if it includes none.
   Bytes context;
   uint64_t until_ms = 0;  // when a field of a map expires by a TTL of its own; 0: it has none
+  // Only the exact form (saved_item.h) has this list, and only where the other times do not suffice. It has
+  // an entry for each value, and then one for each total of the context. Every value that is a number then
+  // includes the totals that last as long as the value.
+  std::vector<PieceExpiry> expiries = {};
+  // A member of a set counts as one value.
+  size_t value_count() const { return std::max<size_t>(1, values.size()); }
   friend bool operator==(const PieceItem&, const PieceItem&) = default;
   void fields(auto& io) {
     io(name, values, context);
-    io.behind(until_ms != 0, until_ms);
+    io.behind(until_ms != 0 || !expiries.empty(), until_ms);
+    io.behind(!expiries.empty(), expiries);
   }
 };
 
@@ -50,7 +68,7 @@ struct PieceItem {
 struct Piece {
   // On the wire: never renumber.
   enum class Kind : uint8_t { string = 1, set = 2, map = 3, zset = 4, list = 5, stream = 6, extents = 7 };
-  // On the wire: never renumber. Only pieces that are `shown` can be put back.
+  // On the wire: never renumber.
   enum class State : uint8_t {
     shown = 0,
     // A collection behind another type, increments behind a value that is no number, or the siblings with
@@ -65,12 +83,45 @@ struct Piece {
   State state = State::shown;
   uint64_t until_ms = 0;         // when the key expires, or the lost value; 0: never
   std::vector<PieceItem> items;  // at least one, and exactly one for a string
+  // The key's values do not expire together, so a put-back gives each value its saved time. All hidden pieces
+  // of the exact form have this flag.
+  bool has_own_times = false;
+  bool is_bitmap = false;  // The string merges bit by bit (saved_bitmap.h).
+  bool is_restorable() const { return state == State::shown || (state == State::hidden && has_own_times); }
+  bool is_string() const { return kind == Kind::string || kind == Kind::extents; }
   friend bool operator==(const Piece&, const Piece&) = default;
-  void fields(auto& io) { io(key, hash, kind, state, until_ms, items); }
+  void fields(auto& io) {
+    io(key, hash, kind, state, until_ms, items);
+    io.behind(has_own_times || is_bitmap, has_own_times, is_bitmap);
+  }
 };
 
+// Returns the expiry times of one of the item's values.
+inline PieceExpiry expiry_of(const Piece& piece, const PieceItem& item, size_t index) {
+  if (index < item.expiries.size()) return item.expiries[index];
+  if (index > 0 && piece.kind == Piece::Kind::string) return {item.values[index].until_ms};
+  return {piece.until_ms, item.until_ms};
+}
+
+// Returns whether the piece's values have to be written with other times than the key's TTL.
+inline bool needs_own_times(const Piece& piece) {
+  for (const PieceItem& item : piece.items)
+    for (size_t i = 0; i < item.value_count(); ++i)
+      if (expiry_of(piece, item, i).key_ms != piece.until_ms) return true;
+  return piece.has_own_times;
+}
+
+// Returns whether a program before format 16 would misread the piece.
+inline bool needs_exact_form(const Piece& piece) {
+  return piece.has_own_times ||
+         std::ranges::any_of(piece.items, [](const PieceItem& item) { return !item.expiries.empty(); });
+}
+
 inline bool has_field_ttls(const Piece& piece) {
-  return std::ranges::any_of(piece.items, [](const PieceItem& item) { return item.until_ms != 0; });
+  return std::ranges::any_of(piece.items, [](const PieceItem& item) {
+    return item.until_ms != 0 ||
+           std::ranges::any_of(item.expiries, [](const PieceExpiry& one) { return one.field_ms != 0; });
+  });
 }
 
 // On the wire: never renumber.
@@ -104,7 +155,7 @@ struct PutBack {
   Piece piece;
   PutBackMode mode = PutBackMode::missing;
   // The timestamp for values without one: when the backup or the import began. Every attempt must send the
-  // same time.
+  // same time. A hidden sibling is not written behind a value that is newer than this time.
   uint64_t time_ms = 0;
   // These items describe the whole key, and are not written. Nodes before 0.6 skip them.
   // - A stream has its consumer groups here, which a backup holds only behind all entries. They tell the
@@ -116,7 +167,9 @@ struct PutBack {
   // The request itself names the key, because rights and routing depend on it.
   void fields(auto& io) {
     io(mode, time_ms, piece.kind, piece.state, piece.until_ms, piece.items);
-    io.behind(!context_items.empty(), context_items);
+    const bool has_flags = piece.has_own_times || piece.is_bitmap;
+    io.behind(has_flags || !context_items.empty(), context_items);
+    io.behind(has_flags, piece.has_own_times, piece.is_bitmap);
   }
 };
 

@@ -379,7 +379,8 @@ Result<Mutation> put_back_extents(Replica& replica, const PutBack& put, Hlc stam
   if (!replica.origin().has_extents) return extents_need_upgrade();
   const uint64_t until_ms = from_piece_time(put.piece.until_ms);
   if (until_ms <= hlc.wall_ms()) return put_back_result(PutBackResult::expired);
-  const KeyState key(replica, put.piece.key, KeyState::to_read);
+  KeyState key(replica, put.piece.key, KeyState::to_read);
+  if (put.piece.state == Piece::State::hidden) key.set_values_aside();
   if (put.context_items.empty()) return add_copied_extents(key, put.piece, dot, hlc);
   const SavedPortion portion = SavedPortion::of(put.context_items.front());
   const bool is_first = is_length_item(put.piece.items.front()), replaces = put.mode == PutBackMode::replace;

@@ -2,6 +2,7 @@
 // The interface of each client-visible type for dumps and put-backs (pieces.h). An *item* is a key's string,
 // or one member or field of a collection.
 
+#include <optional>
 #include <vector>
 
 #include "crdt/deltas/piece.h"
@@ -26,6 +27,22 @@ struct ItemContent {
   std::vector<PieceValue> hidden;  // what the item holds beyond that, and no put-back can write
 };
 
+// One value of an item's exact form (saved_item.h).
+struct SavedValue {
+  Bytes value;
+  Hlc stamp;
+  PieceExpiry expiry;
+  bool is_sum = false;
+  std::optional<Dot> head = {};  // If this is set, the bytes are in the extents of this head.
+};
+struct SavedValues {
+  Bytes name;
+  std::vector<SavedValue> values = {};
+  Bytes context = {};
+  std::vector<PieceExpiry> of_totals = {};  // These are in the order of the context.
+  uint64_t field_ms = 0;                    // This is the time that HTTL reports.
+};
+
 // An item of a piece, ready to be written.
 struct WantedItem {
   RowName row;
@@ -38,6 +55,7 @@ struct WantedItem {
   // Set by PieceType::add_missing() if the first value is a number that should go beneath increments, and
   // cannot.
   bool lacks_its_number = false;
+  bool siblings_have_totals = false;  // The other numbers include `totals`, too.
 };
 
 class PieceType {
@@ -51,6 +69,8 @@ class PieceType {
   }
   // Requires: the row has a live dot.
   virtual ItemContent content_of(Row&& row, KeyView key) const = 0;
+  // Requires: the row is from row_to_save(), and has a live dot.
+  virtual SavedValues values_over_time(Row&& row, KeyView key) const;
   // Appends the parts that add the first value that the item is to get, and supersede no value. Returns how
   // many values the item is to get. The parts may refer to context 0.
   virtual size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const = 0;

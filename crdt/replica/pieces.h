@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "crdt/deltas/piece.h"
+#include "crdt/replica/key_state.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/changed_rows.h"
 
@@ -19,11 +20,17 @@ enum class DumpForm : uint8_t {
   all,
   whole_strings,   // A string in extents is one value, if it fits.
   without_losses,  // No piece has the state `lost`, or a sibling of a string in extents.
+  exact,           // Every value has its expiry time, and hidden pieces can be put back (saved_item.h).
+  exact_without_losses,
 };
 // Reads the key from the position `from`, or from its beginning if that is empty. One call returns at most
 // kPieceItemsMax items, and ends with the first item that takes it to 256 KiB. Errc::invalid.
 Result<DumpedKey> dump_key(const Replica& replica, KeyView name, BytesView from,
                            DumpForm form = DumpForm::all);
+
+// Like dump_key(). Requires: `from` is empty, or has kDumpPositionBytes.
+DumpedKey dump_opened_key(const KeyState& key, BytesView from, DumpForm form);
+inline constexpr size_t kDumpPositionBytes = 21;
 
 // Returns what dump_key() would return if this row were the key's only one. Nothing: only dump_key() can
 // tell. Most keys are one row with one value, and need no look-up this way.

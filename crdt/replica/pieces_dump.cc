@@ -5,8 +5,12 @@
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/extent_losses.h"
 #include "crdt/replica/journal.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
+#include "crdt/replica/saved_bitmap.h"
+#include "crdt/replica/saved_item.h"
+#include "crdt/rows/field_ttls.h"
 
 namespace atolldb::crdt {
 
@@ -25,9 +29,10 @@ constexpr uint8_t kJournalStage = UINT8_MAX, kVersionsStage = kJournalStage - 1,
 
 struct DumpPosition {
   static constexpr size_t kSkipBytes = 4, kBytes = 1 + sizeof(RowId) + kSkipBytes;
+  static_assert(kBytes == kDumpPositionBytes);
 
   uint8_t stage = 0;
-  RowId row{};
+  RowId row{};      // Within a sibling in extents, this names the next slot.
   size_t skip = 0;  // how many entries of `row` are done: first its item, then each hidden value
 
   Bytes encode() const {
@@ -47,27 +52,25 @@ struct DumpPosition {
 };
 
 size_t bytes_in(const PieceItem& item) {
-  size_t bytes = item.name.size() + item.context.size();
+  size_t bytes = item.name.size() + item.context.size() + item.expiries.size() * sizeof(PieceExpiry);
   for (const PieceValue& value : item.values) bytes += sizeof value.stamp + value.value.size();
   return bytes;
 }
 
 class KeyDump {
  public:
-  KeyDump(const Replica& replica, KeyView name, const DumpPosition& from, DumpForm form)
-      : key_(replica, name, KeyState::to_read),
-        form_(form),
-        from_(from),
-        until_ms_(to_piece_time(key_.deadline())) {}
+  KeyDump(const KeyState& key, const DumpPosition& from, DumpForm form)
+      : key_(key), form_(form), from_(from), until_ms_(to_piece_time(key_.deadline())) {}
 
   DumpedKey read() {
     if (shown_type_ == Type::extents && is_due(0)) read_extents();
     if (key_.has_value() && is_due(static_cast<uint8_t>(Type::string))) read_value();
     for (const Collection& collection : kCollections)
       if (is_due(static_cast<uint8_t>(collection.type)) && key_.holds(collection)) read_items(collection);
-    const bool has_losses = form_ != DumpForm::without_losses;
+    const bool has_losses = form_ != DumpForm::without_losses && form_ != DumpForm::exact_without_losses;
     if (has_losses && is_due(kLossesStage)) read_lost_extents();
-    if (key_.type() == Type::list && is_due(kVersionsStage)) read_hidden_versions();
+    if (!is_exact_ && key_.type() == Type::list && is_due(kVersionsStage)) read_hidden_versions();
+    if (is_exact_ && is_due(kVersionsStage)) save_hidden_versions();
     if (has_losses && is_due(kJournalStage)) read_journal();
     for (Piece& piece : out_.pieces)
       if (piece.state == Piece::State::shown) piece_type(key_.type()).finish_dump(key_.replica(), piece);
@@ -87,19 +90,23 @@ class KeyDump {
 
   Piece& begin_piece(Type type, Piece::State state, uint64_t until_ms) {
     if (is_long(key_.name())) bytes_ += key_.name().size();
-    return out_.pieces.emplace_back(Piece{.key = Key(key_.name()),
-                                          .kind = static_cast<Piece::Kind>(type),
-                                          .state = state,
-                                          .until_ms = until_ms});
+    return out_.pieces.emplace_back(
+        Piece{.key = Key(key_.name()),
+              .kind = static_cast<Piece::Kind>(type),
+              .state = state,
+              .until_ms = until_ms,
+              .has_own_times = is_exact_ && state == Piece::State::hidden,
+              .is_bitmap = is_exact_ && state == Piece::State::shown && shows_bitmap(key_)});
   }
 
   // Returns the output Piece that collects the items of this type, and creates it on first use.
-  Piece& piece_of(Type type) {
+  Piece& piece_of(Type type, uint64_t hidden_until_ms = 0) {
     if (type != open_type_) {
       open_type_ = type;
       open_ = out_.pieces.size();
-      const bool is_shown = type == shown_type_;
-      begin_piece(type, is_shown ? Piece::State::shown : Piece::State::hidden, is_shown ? until_ms_ : 0);
+      const bool is_shown = type == shown_type_ && !is_in_versions_;
+      begin_piece(type, is_shown ? Piece::State::shown : Piece::State::hidden,
+                  is_shown ? until_ms_ : hidden_until_ms);
     }
     return out_.pieces[open_];
   }
@@ -134,6 +141,83 @@ class KeyDump {
     }
   }
 
+  // Does for the exact form what add_row() does.
+  void save_row(Type type, const RowId& id, Row&& row) {
+    DumpPosition position{is_in_versions_ ? kVersionsStage : static_cast<uint8_t>(type), id};
+    if (position.stage == from_.stage && (type == Type::string || id == from_.row)) position = from_;
+    if (type == Type::string && shown_type_ == Type::extents)
+      position.skip = std::max<size_t>(position.skip, 1);
+    if (!make_room(position)) return;
+    Piece* const first =
+        position.skip == 0 ? &piece_of(type, to_piece_time(row.live.front().until_ms)) : nullptr;
+    SavedItem saved = save_item(key_, type, std::move(row), first != nullptr ? first->until_ms : 0);
+    if (first != nullptr) {
+      add(*first, std::move(saved.item));
+      ++position.skip;
+    }
+    for (; position.skip <= saved.further.size() && out_.next.empty() && make_room(position);
+         ++position.skip) {
+      SavedItem::Further& sibling = saved.further[position.skip - 1];
+      if (sibling.head)
+        save_extents(sibling, *key_.string().find(*sibling.head), position);
+      else
+        add(begin_piece(type, Piece::State::hidden, sibling.expiry.key_ms), std::move(sibling.item));
+      position.row = id;
+    }
+  }
+
+  void save_extents(const SavedItem::Further& sibling, const Live& head, DumpPosition position) {
+    KeyState alone = key_;
+    std::erase_if(alone.string().live, [&head](const Live& l) { return !are_of_one_family(l, head); });
+    Piece& piece = begin_piece(Type::extents, Piece::State::hidden, sibling.expiry.key_ms);
+    walk_extent_items(alone, slot_in(position.row), [&](const RowName& name, Row&& row) {
+      position.row = name.id;
+      if (!make_room(position)) return false;
+      if (slot_in(name.id) == kReachSlot) row.live.front().hlc = {sibling.item.values.front().stamp};
+      if (row.live.empty())
+        ++items_;
+      else
+        add(piece, piece_type(Type::extents).content_of(std::move(row), key_.name()).item);
+      return true;
+    });
+    if (piece.items.empty()) out_.pieces.pop_back();
+  }
+
+  // A walk does not apply timers to its rows. Only unusual rows have to be looked up again for that.
+  Row dated_row(Type type, const RowName& name, BytesView bytes) const {
+    Row row = decode_stored(name, bytes);
+    const auto is_usual = [&](const Live& l) {
+      return l.renewed_ms < common_ms_.value_or(kNever) &&
+             !(l.is_total() && (has_field_ttl(l) || l.renewed_ms != 0));
+    };
+    if ((has_timers_ && !common_ms_) || !std::ranges::all_of(row.live, is_usual))
+      return row_to_save(key_, type, name);
+    for (Live& l : row.live) l.until_ms = common_ms_.value_or(l.until_ms);
+    return row;
+  }
+
+  void save_hidden_versions() {
+    if (!key_.holds(*find_collection(&Collection::tag, RowTag::item))) return;
+    std::vector<ListVersion> versions = versions_of(key_);
+    if (versions.size() < 2) return;
+    versions.erase(versions.begin());
+    std::ranges::sort(versions, {}, &ListVersion::begin);
+    is_in_versions_ = true;
+    const auto visit = [&](BytesView row_key, BytesView bytes) {
+      const RowName name = name_in(row_key);
+      if (holds_live(bytes) && ListVersion::of(name))
+        save_row(Type::list, name.id, dated_row(Type::list, name, bytes));
+      return out_.next.empty();
+    };
+    const RowId from = first_row_of(kVersionsStage);
+    for (const ListVersion& version : versions) {
+      if (list_position(from) >= version.end() || !out_.next.empty()) continue;
+      open_type_ = Type::none;
+      key_.walk_items_between(RowTag::item, version.contains(list_position(from)) ? from : version.first_id(),
+                              version.last_id(), false, std::cref(visit));
+    }
+  }
+
   void read_extents() {
     walk_extent_items(key_, slot_in(first_row_of(0)), [this](const RowName& name, Row&& row) {
       if (!make_room({0, name.id})) return false;
@@ -146,6 +230,7 @@ class KeyDump {
   }
 
   void read_value() {
+    if (is_exact_) return save_row(Type::string, {}, row_to_save(key_, Type::string, string_row()));
     const PieceType& type = piece_type(Type::string);
     const bool has_extents = shown_type_ == Type::extents;
     if (has_extents && (form_ == DumpForm::without_losses || type.held(key_, string_row()).live.size() == 1))
@@ -160,7 +245,10 @@ class KeyDump {
       const RowName name = name_in(row_key);
       if (bytes == kExpiredField && make_room({static_cast<uint8_t>(collection.type), name.id}))
         bytes_ += kBytesOfExpiredField;
-      if (holds_live(bytes)) add_row(collection.type, name.id, decode_stored(name, bytes));
+      if (holds_live(bytes) && is_exact_)
+        save_row(collection.type, name.id, dated_row(collection.type, name, bytes));
+      else if (holds_live(bytes))
+        add_row(collection.type, name.id, decode_stored(name, bytes));
       return out_.next.empty();
     };
     const Bytes after = id_before(first_row_of(static_cast<uint8_t>(collection.type)));
@@ -229,8 +317,11 @@ class KeyDump {
     key_.walk_stored(RowTag::journal, std::cref(visit));
   }
 
-  const KeyState key_;
+  const KeyState& key_;
   const DumpForm form_;
+  const bool is_exact_ = form_ == DumpForm::exact || form_ == DumpForm::exact_without_losses;
+  const bool has_timers_ = is_exact_ && key_.replica().dated() && key_.lifetimes().of_items();
+  const std::optional<uint64_t> common_ms_ = has_timers_ ? common_timer_of(key_) : std::nullopt;
   const bool is_expanded_ = form_ == DumpForm::whole_strings && fits_one_value(key_);
   const Type shown_type_ = is_expanded_ ? Type::string : dumped_type(key_);
   const DumpPosition from_;
@@ -238,6 +329,7 @@ class KeyDump {
   DumpedKey out_;
   Type open_type_ = Type::none;  // the type of `out_.pieces[open_]`, which collects further items
   size_t open_ = 0;
+  bool is_in_versions_ = false;
   size_t items_ = 0, bytes_ = 0;
 };
 
@@ -246,7 +338,11 @@ class KeyDump {
 Result<DumpedKey> dump_key(const Replica& replica, KeyView name, BytesView from, DumpForm form) {
   if (!from.empty() && from.size() != DumpPosition::kBytes)
     return {Errc::invalid, "the cursor is not from a dump of this key"};
-  return KeyDump(replica, name, DumpPosition::decode(from), form).read();
+  return dump_opened_key({replica, name, KeyState::to_read}, from, form);
+}
+
+DumpedKey dump_opened_key(const KeyState& key, BytesView from, DumpForm form) {
+  return KeyDump(key, DumpPosition::decode(from), form).read();
 }
 
 KeySnapshot::KeySnapshot(const Replica& replica, KeyView key)

@@ -14,8 +14,9 @@ namespace atolldb::region {
 
 namespace {
 
-// Older programs would skip the TTLs of fields, so only pieces with such TTLs have version 2.
-constexpr uint8_t kPieceVersion = 1, kPieceVersionWithFieldTtls = 2;
+// Older programs would skip the TTLs of fields, so only pieces with such TTLs have version 2. Version 3
+// protects the expiry times of single values in the same way.
+constexpr uint8_t kPieceVersion = 1, kPieceVersionWithFieldTtls = 2, kExactPieceVersion = 3;
 constexpr size_t kPageKeysBytes = 2;
 // Nodes of version 0.4 treat this value as the largest page size.
 constexpr uint64_t kOneKeyWithCounters = 0x8001;
@@ -29,13 +30,14 @@ Status decode_with_piece(BytesView bytes, const char* what, Message& message) {
   crdt::Reader reader(bytes);
   const size_t elements = reader.array();
   if (const uint64_t version = reader.uint();
-      reader.ok() && version != kPieceVersion && version != kPieceVersionWithFieldTtls)
-    return {Errc::version, std::string(what) + ": version " + std::to_string(version) + ", expected 1 or 2"};
+      reader.ok() && (version < kPieceVersion || version > kExactPieceVersion))
+    return {Errc::version, std::string(what) + ": version " + std::to_string(version) + ", expected 1 to 3"};
   if (!crdt::decode_typed(reader, elements, message) || !reader.done()) return reader.error(what);
   return ok();
 }
 
 uint8_t version_of_piece(const crdt::Piece& piece) {
+  if (needs_exact_form(piece)) return kExactPieceVersion;
   return has_field_ttls(piece) ? kPieceVersionWithFieldTtls : kPieceVersion;
 }
 
@@ -51,6 +53,7 @@ uint64_t latest_expiry_of(const crdt::Piece& piece) {
   for (const crdt::PieceItem& item : piece.items) {
     latest = std::max(latest, item.until_ms);
     for (const crdt::PieceValue& value : item.values) latest = std::max(latest, value.until_ms);
+    for (const crdt::PieceExpiry& one : item.expiries) latest = std::max({latest, one.key_ms, one.field_ms});
   }
   return latest;
 }
@@ -74,7 +77,8 @@ std::vector<Key> keys_of_partitions(const Placement& placement, const Bytes& pre
 }
 
 // The hexadecimal f tells nodes that this program reads the long keys and the extents of format 15.
-std::vector<Key> routing_keys(const Placement& placement, uint64_t reader, bool whole_strings) {
+std::vector<Key> routing_keys(const Placement& placement, uint64_t reader, bool whole_strings, bool exact) {
+  if (exact) return keys_of_partitions(placement, Bytes(kExactReader), reader);
   return keys_of_partitions(placement, whole_strings ? "atoll:dump9:" : "atoll:dumpf:", reader);
 }
 

@@ -50,7 +50,13 @@ std::vector<Key> keys_of_partitions(const Placement& placement, const Bytes& pre
 // Returns keys_of_partitions(). A dump carries such a key only to find its partition, so that clients
 // and nodes of every version route it like any other request. Nodes also tell concurrent dumps apart by these
 // keys, so each dump should choose its own `reader`.
-std::vector<Key> routing_keys(const Placement& placement, uint64_t reader = 0, bool whole_strings = false);
+std::vector<Key> routing_keys(const Placement& placement, uint64_t reader = 0, bool whole_strings = false,
+                              bool exact = false);
+// The routing keys of a reader that asks for the exact form (crdt/replica/saved_item.h) begin with this text.
+inline constexpr BytesView kExactReader = "atoll:dumpx:";
+// A dump with this arg::DatabasePlusOne reads nothing. It is `done` if its reader gets the exact form, and
+// invalid otherwise.
+inline constexpr int64_t kAsksForExactForm = -2;
 // Returns the cursor of a page that begins with the key. The query must select the key.
 Bytes dump_cursor_at(const Placement& placement, KeyView key);
 // Returns the key of a cursor and the position within that key, or nothing if the cursor names no key.

@@ -41,6 +41,12 @@ Duration millis_below(Prng& dice, uint64_t limit) {
   return Duration::millis(static_cast<int64_t>(dice.below(limit)));
 }
 
+Request exact_dump_of(const Placement& placement, const Bytes& key) {
+  const Key reader = region::routing_keys(placement, 0, false, true).at(raw(placement.partition_of_key(key)));
+  return region::dump_request(
+      reader, {.cursor = region::dump_cursor_at(placement, key), .prefix = key, .page_keys = 1});
+}
+
 }  // namespace
 
 BackupStory::BackupStory(World& world, const Plan& plan)
@@ -162,8 +168,7 @@ void BackupStory::begin_accident(SavedKey& key) {
 }
 
 void BackupStory::back_up(SavedKey& key, uint32_t region) {
-  const auto cursor = region::dump_cursor_at(world_.topology().placement, key.name);
-  Request request = region::dump_request(key.name, {.cursor = cursor, .prefix = key.name, .page_keys = 1});
+  Request request = exact_dump_of(world_.topology().placement, key.name);
   request.session = true;
   key.backup_ms = world_.clock(world_.machine(region, 0)).now(world_.now()).wall_ms;
   for (Counter& counter : key.counters) counter.before_backup = counter.acknowledged_in[region];
@@ -251,10 +256,15 @@ bool BackupStory::wait_until_quiet() {
 Response BackupStory::read(uint32_t region, const Bytes& key, const std::optional<Bytes>& field) {
   Request request = story_request(field ? Op::hget : Op::get, key);
   if (field) request.args = {*field};
+  return call(region, request, true);
+}
+
+Response BackupStory::call(uint32_t region, const Request& request, bool is_idempotent) {
+  const Bytes& key = request.key.bytes();
   const auto reply = std::make_shared<std::optional<Response>>();
-  insist(region, request, true, [reply](const Response& response, uint32_t) { *reply = response; });
+  insist(region, request, is_idempotent, [reply](const Response& response, uint32_t) { *reply = response; });
   if (!world_.run_until([&] { return reply->has_value(); }, kConvergenceBound, Duration::millis(5)))
-    verdict_.fail("a read of " + key + " fails although all faults have ended", {key});
+    verdict_.fail("a request for " + key + " fails although all faults have ended", {key});
   return reply->value_or(Response());
 }
 
@@ -297,6 +307,39 @@ void BackupStory::judge_text(const SavedKey& key, uint32_t region) {
     verdict_.fail("the backup's value of " + key.name + " hides a newer one", {key.name});
 }
 
+// The counter is 100 + 7 behind a winning 5, which expires after the backup. Two regions restore it at once.
+void BackupStory::judge_longer_lived_sibling() {
+  constexpr Duration kLife = Duration::seconds(3);
+  const uint32_t region = any_region();
+  SavedKey& key = with_sibling_;
+  key.name = Bytes(kStoryPrefix) + "sibling";
+  key.backup_ms = world_.clock(world_.machine(region, 0)).now(world_.now()).wall_ms;
+  const uint64_t stamp = crdt::Hlc::from_wall(key.backup_ms - 1).value;
+  const auto put = [&](uint64_t until_ms, std::vector<crdt::PieceValue> values) {
+    const crdt::Piece piece{.key = key.name, .until_ms = until_ms, .items = {{.values = std::move(values)}}};
+    call(region, region::put_back_request({piece, crdt::PutBackMode::beneath_increments, key.backup_ms}),
+         true);
+  };
+  put(0, {{"100", stamp}});
+  Request add = story_request(Op::add, key.name);
+  add.amount = 7;
+  if (call(region, add, false).outcome != Outcome::done) return;
+  put(key.backup_ms + kLife.as_millis(), {{"5", stamp + 1}, {"100", stamp}});
+  const auto page =
+      region::dump_page_of(call(region, exact_dump_of(world_.topology().placement, key.name), true));
+  // A cluster with an older format does not save the exact form.
+  if (page->pieces.empty() || !needs_exact_form(page->pieces.front())) return;
+  key.piece = page->pieces.front();
+  call(region, story_request(Op::del, key.name), true);
+  wait_until_quiet();
+  for (int at_once = 0; at_once < 2; ++at_once) restore(key, any_region());
+  world_.run_for(kLife + Duration::seconds(1));
+  wait_until_quiet();
+  if (const Bytes shown = read(any_region(), key.name, std::nullopt).value; shown != "107")
+    verdict_.fail(key.name + " is '" + shown + "' after its restored winner has expired, expected 107",
+                  {key.name});
+}
+
 Verdict BackupStory::finish() {
   bool quiet = wait_until_quiet();
   if (quiet) {
@@ -315,6 +358,7 @@ Verdict BackupStory::finish() {
       for (const Counter& counter : key.counters) judge(key, counter, region);
     }
   }
+  if (quiet && has_right_clocks(plan_)) judge_longer_lived_sibling();
   return verdict_;
 }
 

@@ -75,6 +75,8 @@ class BackupStory {
 
   void check_once(const SavedKey& key, const Counter& counter, const Bytes& shown);
   void judge(const SavedKey& key, const Counter& counter, uint32_t region);
+  region::Response call(uint32_t region, const region::Request& request, bool is_idempotent);
+  void judge_longer_lived_sibling();
   void judge_text(const SavedKey& key, uint32_t region);
   region::Response read(uint32_t region, const Bytes& key, const std::optional<Bytes>& field);
   bool wait_until_quiet();
@@ -84,6 +86,7 @@ class BackupStory {
   Prng dice_;
   std::deque<SavedKey> keys_;
   size_t requests_open_ = 0;
+  SavedKey with_sibling_;
   Verdict verdict_{"backup"};
 };
 

@@ -106,6 +106,10 @@ class ListPieces final : public PieceType {
     return register_content(std::move(row), key, false);
   }
 
+  SavedValues values_over_time(Row&& row, KeyView key) const override {
+    return register_values(std::move(row), key);
+  }
+
   size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override {
     const Row row = PieceType::held(key, wanted.row);
     const MissingValues missing = missing_values(row, key.clock(), wanted);

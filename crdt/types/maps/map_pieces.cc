@@ -44,6 +44,13 @@ ItemContent MapPieces::content_of(Row&& row, KeyView key) const {
   return content;
 }
 
+SavedValues MapPieces::values_over_time(Row&& row, KeyView key) const {
+  const uint64_t until_ms = to_piece_time(own_deadline(row));
+  SavedValues saved = register_values(std::move(row), key);
+  saved.field_ms = until_ms;
+  return saved;
+}
+
 size_t MapPieces::add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const {
   const Row row = held(key, wanted.row);
   MissingValues missing = missing_values(row, key.clock(), wanted);

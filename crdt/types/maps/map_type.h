@@ -68,6 +68,7 @@ class MapPieces : public PieceType {
   Status check(const PieceItem& item) const override;
   RowName row_of(BytesView item_name) const override;
   ItemContent content_of(Row&& row, KeyView key) const override;
+  SavedValues values_over_time(Row&& row, KeyView key) const override;
   size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override;
 
  protected:

@@ -57,6 +57,19 @@ Beneath place_beneath(const Row& held, const Live& value, const NamedContext& to
   return after.totals == 0 || (after.is_sum() && after.value()) ? Beneath::written : Beneath::impossible;
 }
 
+// Returns whether a number that includes the saved increments is read after the first value has expired.
+bool has_later_sum(const WantedItem& wanted) {
+  const auto end_of = [](const Live& l) { return std::min(l.until_ms, l.field_until_ms); };
+  return wanted.siblings_have_totals && std::ranges::any_of(wanted.values, [&](const Live& l) {
+           return end_of(l) > end_of(wanted.values.front()) && Decimal::parse(l.value);
+         });
+}
+
+bool counts_saved_increments(const Row& held, const DotSet& clock, const WantedItem& wanted) {
+  const Overlap overlap = overlap_of(held, wanted.totals, clock);
+  return overlap.kind != Overlap::Kind::measured || !overlap.sum.is_zero();
+}
+
 // Rule 4. Baselines must not split the totals beneath a floor. Such totals stay as they are, and the value
 // becomes the remainder: the part of the saved sum that no longer counts.
 Beneath go_beneath_increments(const Row& held, const DotSet& clock, WantedItem& wanted) {
@@ -75,7 +88,7 @@ Beneath go_beneath_increments(const Row& held, const DotSet& clock, WantedItem& 
     return Beneath::there_already;
   const Beneath placed = place_beneath(held, remainder, {});
   if (placed != Beneath::written) return placed;
-  if (!stamp) return Beneath::impossible;
+  if (!stamp || (has_later_sum(wanted) && !overlap.sum.is_zero())) return Beneath::impossible;
   sum = std::move(remainder);
   wanted.totals = {};
   return placed;
@@ -145,6 +158,12 @@ MissingValues missing_values(const Row& held, const DotSet& clock, WantedItem& w
   };
   MissingValues out = values_from(0, held, wanted);
   if (out.count == 0) return out;
+  // A saved value beside saved increments is the original, which the delete has spared. Sums behind that
+  // value would count the increments twice.
+  const auto is_saved = [&](const Live& l) { return !l.is_total() && has_write(wanted.values, l); };
+  if (wanted.siblings_have_totals && std::ranges::any_of(held.live, is_saved) &&
+      std::ranges::none_of(held.live, is_remainder) && counts_saved_increments(held, clock, wanted))
+    return {};
   if (out.first > 0) return without_totals(out);
   out.replaces = stamp;
   // A remainder is computed again, because a concurrent delete may have removed further increments.

@@ -12,6 +12,8 @@ Status check_register(const PieceItem& item);
 
 // `has_own_times`: the losing siblings keep their expiry times, as those of a string do.
 ItemContent register_content(Row&& row, KeyView key, bool has_own_times);
+// Implements PieceType::values_over_time().
+SavedValues register_values(Row&& row, KeyView key);
 
 // Rules 2 to 4: the wanted values that a register is to get.
 struct MissingValues {

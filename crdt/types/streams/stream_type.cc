@@ -208,6 +208,18 @@ bool is_in_another_lane(const KeyState& key, const WantedItem& entry) {
   });
 }
 
+// If a newer entry has taken the id of a saved entry, both stay, as the entries of two regions do.
+void evade_newer_entry(const KeyState& key, WantedItem& wanted) {
+  const Row row = key.get(wanted.row).value_or(Row());
+  const Bytes& fields = wanted.values.front().value;
+  if (row.live.empty() || std::ranges::count(row.live, fields, &Live::value) > 0) return;
+  const std::optional<Item> item = decode_item(wanted.name, fields);
+  if (!item) return;
+  const Entry& entry = std::get<Entry>(*item);
+  wanted.row = row_named(positioned(free_lane_for(key, entry, {.random = entry.lane}), entry.id));
+  wanted.name = subject_of(wanted.row);
+}
+
 class StreamPieces final : public PieceType {
  public:
   Status check(const PieceItem& item) const override {
@@ -235,6 +247,8 @@ class StreamPieces final : public PieceType {
 
   // A higher top becomes a sibling, because new ids have to lie above the entries that are put back.
   size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override {
+    if (wanted.row.tag == RowTag::entry && wanted.may_go_beneath && key.type() == Type::stream)
+      evade_newer_entry(key, wanted);
     if (const std::optional<Item> present = item_in(held(key, wanted.row))) {
       const Top* top = std::get_if<Top>(&*present);
       const auto other =

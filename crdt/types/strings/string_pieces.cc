@@ -42,6 +42,11 @@ class StringPieces final : public PieceType {
     return register_content(std::move(row), key, true);
   }
 
+  SavedValues values_over_time(Row&& row, KeyView key) const override {
+    unite_sketches(row);
+    return register_values(std::move(row), key);
+  }
+
   size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override {
     const Row row = held(key, wanted.row);
     MissingValues missing = missing_sketch(key, wanted);

@@ -51,6 +51,13 @@ class SortedSetPieces final : public maps::MapPieces {
     if (!content.item.context.empty()) shown = score_text(score_in(shown));
     return content;
   }
+
+  SavedValues values_over_time(Row&& row, KeyView key) const override {
+    SavedValues saved = MapPieces::values_over_time(std::move(row), key);
+    for (SavedValue& score : saved.values)
+      if (score.is_sum) score.value = score_text(score_in(score.value));
+    return saved;
+  }
 };
 
 constexpr SortedSetType kSortedSetType;

@@ -309,7 +309,9 @@ class DumpWalk {
   PartitionSnapshot* const frozen_;  // If this is null, the page shows the current rows.
   const crdt::Replica& data_;
   const KeyView reader_;
-  const crdt::DumpForm form_ = reads_extents(reader_) ? crdt::DumpForm::all : crdt::DumpForm::whole_strings;
+  const crdt::DumpForm form_ = gets_exact_form(node_, reader_) ? crdt::DumpForm::exact
+                               : reads_extents(reader_)        ? crdt::DumpForm::all
+                                                               : crdt::DumpForm::whole_strings;
   const DumpQuery& query_;
   const size_t factor_, work_max_;
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
@@ -367,8 +369,10 @@ Result<Response> page_at_one_moment(const NodeState& node, Partition& partition,
 // Leaves only what a read of the items returns.
 void keep_shown_values(crdt::Piece& piece, uint64_t stamp) {
   piece.until_ms = 0;
+  piece.has_own_times = piece.is_bitmap = false;
   for (crdt::PieceItem& item : piece.items) {
     item.context.clear();
+    item.expiries.clear();
     item.values.resize(std::min<size_t>(1, item.values.size()));
     for (crdt::PieceValue& value : item.values) value.stamp = stamp;
   }
@@ -425,6 +429,8 @@ Result<crdt::Mutation> add_items_of_piece(crdt::Replica& data, const Request& re
 }
 
 Result<Response> dump_page(const NodeState& node, Partition& partition, const Request& request) {
+  if (arg::DatabasePlusOne::of(request) == kAsksForExactForm && gets_exact_form(node, request.key))
+    return Response();
   const auto query = dump_query_of(request);
   if (!query) return query.error();
   const auto cursor = parse_dump_cursor(query->cursor, node.topology.placement, partition.id);

@@ -10,6 +10,9 @@
 #include "crdt/replica/list_versions.h"
 #include "crdt/replica/mutation.h"
 #include "crdt/replica/piece_type.h"
+#include "crdt/replica/pieces.h"
+#include "crdt/replica/saved_bitmap.h"
+#include "crdt/replica/saved_item.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/older_readers.h"
@@ -34,6 +37,8 @@ constexpr size_t kLargeKeysOfCursor = 16;
 constexpr size_t kExpiriesAtOnce = 32;
 // This bit of a cursor's scope is flipped if its reader may hold strings in extents as whole values.
 constexpr uint64_t kScopeOfOlderReader = 1;
+// This bit is flipped if the reader holds all keys in the exact form.
+constexpr uint64_t kScopeOfExactReader = 2;
 constexpr uint64_t kGrownPageMax = 16 * uint64_t{kChangesMax};
 
 // A page waits in the same queues as the writes, so pages of a fixed size would never catch up with deep
@@ -62,14 +67,15 @@ Bytes position_before(const DeadlineIndex::Due& entry) {
 class ChangeWalk {
  public:
   ChangeWalk(const NodeState& node, Partition& partition, const ChangeQuery& query, FeedCursor& cursor,
-             ChangePage& page, bool sends_extents)
+             ChangePage& page, KeyView reader)
       : deadlines_(node.held.deadlines),
         index_(partition.changes),
         data_(partition.data()),
         query_(query),
         cursor_(cursor),
         page_(page),
-        sends_extents_(sends_extents) {}
+        sends_extents_(reads_extents(reader)),
+        is_exact_(gets_exact_form(node, reader)) {}
 
   ResetCause read() {
     const bool minds_gaps = !canary("feed_skips_gaps");
@@ -102,6 +108,7 @@ class ChangeWalk {
   // Tracks the reported parts of one key. A page shows one state, so it reports nothing twice.
   struct Reported {
     bool is_whole = false, has_expiry = false, has_unread_rows = false;
+    bool lacks_siblings = false;  // An item has siblings that only a report of the whole key can carry.
     std::optional<size_t> items;  // This is the position of the key's `items` change in the page.
     std::set<crdt::RowName> rows;
   };
@@ -164,8 +171,10 @@ class ChangeWalk {
     if (query_.names_only) return report_name(changed.key, reported);
     const crdt::KeyState& key = open(changed.key, prefix);
     std::vector<crdt::RowName> rows = changed.rows();
-    if (cursor_.within.began.empty() && !needs_whole(key, changed, rows, dot))
-      return report_items(key, std::move(rows), reported);
+    if (cursor_.within.began.empty() && !needs_whole(key, changed, rows, dot) && takes_items(key, reported)) {
+      const bool has_ended = report_items(key, std::move(rows), reported);
+      if (!reported.lacks_siblings) return has_ended;
+    }
     const size_t bytes_before = bytes_;
     if (!report_whole(key)) return false;
     const bool took_pages = !cursor_.within.row.empty();
@@ -173,6 +182,10 @@ class ChangeWalk {
     if (took_pages || bytes_ - bytes_before > kChangePageBytes / 2)
       note_large_key(cursor_.large_keys, hash, took_pages ? cursor_.within.began : data_.clock());
     return true;
+  }
+
+  bool takes_items(const crdt::KeyState& key, const Reported& reported) const {
+    return !is_exact_ || reported.items || crdt::is_described_by_items(key);
   }
 
   bool needs_whole(const crdt::KeyState& key, const KeyOfChange& changed,
@@ -243,7 +256,9 @@ class ChangeWalk {
     if (reported.is_whole || (!found.changes_key && found.fields.empty())) return true;
     if (query_.names_only) return report_name(name, reported);
     at.open = name;
-    if (!found.changes_key && report_at_once(key, std::move(found.fields), reported)) return true;
+    if (!found.changes_key && takes_items(key, reported) &&
+        report_at_once(key, std::move(found.fields), reported))
+      return true;
     const bool has_ended = report_whole(key);
     if (is_full()) note_large_key(at.large_keys, hash, data_.time());
     return has_ended;
@@ -255,7 +270,7 @@ class ChangeWalk {
     const bool has_all = report_items(key, std::move(fields), reported);
     work_ += work;
     bytes_ += bytes;
-    return has_all;
+    return has_all && !reported.lacks_siblings;
   }
 
   bool continue_expiry() {
@@ -294,6 +309,7 @@ class ChangeWalk {
       begin_change(Change::Kind::deleted, key.name());
       return true;
     }
+    if (is_exact_) return report_exactly(key, form);
     const bool begins = within.row.empty();
     Change& change = begin_change(begins ? Change::Kind::whole : Change::Kind::items, key);
     const crdt::PieceType& type = crdt::piece_type(form);
@@ -321,13 +337,42 @@ class ChangeWalk {
     return !change.continues;
   }
 
+  // Reports the pieces of a dump, so that a backup from the feed holds what a full backup holds.
+  bool report_exactly(const crdt::KeyState& key, crdt::Type form) {
+    FeedCursor::Within& within = cursor_.within;
+    if (within.row.size() != 1 + crdt::kDumpPositionBytes) within.row.clear();
+    const bool begins = within.row.empty();
+    Bytes from = begins ? Bytes() : within.row.substr(1);
+    do {
+      crdt::DumpedKey dumped = crdt::dump_opened_key(key, from, crdt::DumpForm::exact_without_losses);
+      const size_t shown = page_.changes.size();
+      if (from.empty() || form != crdt::Type::string)
+        begin_change(from.empty() ? Change::Kind::whole : Change::Kind::items, key).continues =
+            !dumped.next.empty();
+      for (crdt::Piece& piece : dumped.pieces) {
+        for (const crdt::PieceItem& item : piece.items) count_item(piece.kind, item);
+        const bool is_shown = piece.state == crdt::Piece::State::shown && shown < page_.changes.size();
+        Change& change = is_shown ? page_.changes[shown] : begin_change(Change::Kind::items, key.name());
+        piece.hash = change.piece.hash;
+        change.piece = std::move(piece);
+      }
+      if (dumped.next.empty()) return true;
+      work_ += crdt::kPieceItemsMax;  // The dump may have passed only expired fields.
+      from = std::move(dumped.next);
+    } while (!is_full());
+    const crdt::Collection* collection = crdt::find_collection(&crdt::Collection::type, form);
+    within.row = static_cast<char>(collection != nullptr ? collection->tag : crdt::RowTag::string) + from;
+    if (begins) within.began = data_.clock();
+    return false;
+  }
+
   bool report_items(const crdt::KeyState& key, std::vector<crdt::RowName>&& rows, Reported& reported) {
     const crdt::PieceType& type = crdt::piece_type(form_of(key));
     const crdt::RowName first = first_row();
     // A continuation skips rows, so it cannot speak for the later updates of this page.
     const size_t position = reported.items.value_or(page_.changes.size());
     if (!reported.items) {
-      begin_change(Change::Kind::items, key);
+      begin_change(Change::Kind::items, key).is_uniform = is_exact_ && (key.has_value() || key.altered());
       type.add_dependent_rows(key, rows);
       if (cursor_.within.row.empty()) reported.items = position;
     }
@@ -341,11 +386,17 @@ class ChangeWalk {
     for (; row != rows.end() && (visited++ == 0 || !is_full()); ++row) {
       ++work_;
       if (!reported.rows.insert(*row).second) continue;
-      if (crdt::Row held = type.held(key, *row); !held.live.empty()) {
-        add_item(read, std::move(held));
-      } else {
+      if (crdt::Row held = type.held(key, *row); held.live.empty()) {
         change.removed.push_back(row->id);
         work_ += kWorkOfChange;
+      } else if (is_exact_ && !key.has_value()) {
+        if (data_.dated() && std::ranges::any_of(held.live, &crdt::Live::is_total))
+          held = crdt::row_to_save(key, key.type(), *row);
+        crdt::SavedItem saved = crdt::save_item(key, key.type(), std::move(held), change.piece.until_ms);
+        reported.lacks_siblings |= !saved.further.empty();
+        count_item(read.kind, read.items.emplace_back(std::move(saved.item)));
+      } else {
+        add_item(read, std::move(held));
       }
     }
     type.finish_dump(data_, read);
@@ -378,14 +429,18 @@ class ChangeWalk {
     Change& change = begin_change(kind, key.name());
     change.piece.kind = static_cast<crdt::Piece::Kind>(form_of(key));
     change.piece.until_ms = crdt::to_piece_time(key.deadline());
+    change.piece.is_bitmap = is_exact_ && crdt::shows_bitmap(key);
     return change;
   }
 
   void add_item(crdt::Piece& piece, crdt::Row&& row) {
     const crdt::PieceType& type = crdt::piece_type(static_cast<crdt::Type>(piece.kind));
-    const crdt::PieceItem& item = piece.items.emplace_back(type.content_of(std::move(row), piece.key).item);
+    count_item(piece.kind, piece.items.emplace_back(type.content_of(std::move(row), piece.key).item));
+  }
+
+  void count_item(crdt::Piece::Kind kind, const crdt::PieceItem& item) {
     // A string's row was read together with its key.
-    work_ += piece.kind == crdt::Piece::Kind::string ? kWorkOfChange / 2 : kWorkOfChange;
+    work_ += kind == crdt::Piece::Kind::string ? kWorkOfChange / 2 : kWorkOfChange;
     bytes_ += item.name.size() + item.context.size();
     for (const crdt::PieceValue& value : item.values) bytes_ += value.value.size();
   }
@@ -396,7 +451,7 @@ class ChangeWalk {
   const ChangeQuery& query_;
   FeedCursor& cursor_;
   ChangePage& page_;
-  const bool sends_extents_;
+  const bool sends_extents_, is_exact_;
   size_t work_ = 0, bytes_ = 0;
   std::unordered_map<Bytes, Reported> reported_;  // The keys of this map are the prefixes of row keys.
   std::vector<std::pair<Bytes, uint64_t>> awaited_;
@@ -409,11 +464,12 @@ Result<FeedCursor> cursor_of(const crdt::Replica& data, const ChangeQuery& query
   if (query.cursor.empty()) return FeedCursor{.scope = scope};
   auto cursor = decode_feed_cursor(query.cursor);
   if (!cursor) return cursor;
-  if (cursor->scope != scope && cursor->scope != (scope ^ kScopeOfOlderReader))
+  if ((cursor->scope ^ scope) > kScopeOfExactReader)
     return {Errc::invalid, "the cursor is from another cluster, partition, prefix or database"};
   const BytesView row = cursor->within.row;
   const bool has_valid_row =
-      row.empty() || (row.size() == kPackedRowBytes && crdt::is_row_tag(static_cast<uint8_t>(row.front())));
+      row.empty() || ((row.size() == kPackedRowBytes || row.size() == 1 + crdt::kDumpPositionBytes) &&
+                      crdt::is_row_tag(static_cast<uint8_t>(row.front())));
   const bool has_valid_dot = cursor->within.began.empty() || cursor->within.dot.counter != 0 || !row.empty();
   const Key& open = cursor->expiries.open;
   const bool has_valid_key =
@@ -444,7 +500,7 @@ bool has_all_shown(const Partition& partition, const FeedCursor& cursor) {
 }
 
 Result<ChangePage> read_changes(const NodeState& node, Partition& partition, const ChangeQuery& query,
-                                FeedCursor&& cursor, bool sends_extents) {
+                                FeedCursor&& cursor, KeyView reader) {
   const crdt::DotSet& clock = partition.data().clock();
   const uint64_t now_ms = partition.data().time(), repaired_ms = partition.changes.repaired_ms();
   if (!clock.covers(cursor.shown) && !canary("feed_never_behind"))
@@ -467,13 +523,16 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
   if (has_moved) cursor.reordered = clock;
   rewind_expiries(cursor.expiries, partition.data(), has_moved);
   const uint64_t scope = feed_scope(node.topology.digest, partition.id, query.prefix, query.database);
-  const bool has_upgraded = sends_extents && std::exchange(cursor.scope, scope) != scope;
+  const bool sends_extents = reads_extents(reader);
+  const uint64_t own_scope = gets_exact_form(node, reader) ? scope ^ kScopeOfExactReader : scope;
+  const bool has_other_form = (sends_extents || cursor.scope == (scope ^ kScopeOfExactReader)) &&
+                              std::exchange(cursor.scope, own_scope) != own_scope;
   if (!sends_extents && node.compatibility.allows(Feature::extents))
     cursor.scope = scope ^ kScopeOfOlderReader;
-  ChangeWalk walk(node, partition, query, cursor, page, sends_extents);
+  ChangeWalk walk(node, partition, query, cursor, page, reader);
   if (query.cursor.empty())
     page.reset = ResetCause::start;
-  else if (has_upgraded)
+  else if (has_other_form)
     page.reset = ResetCause::synced;
   else if (has_other_times)
     page.reset = ResetCause::clock;
@@ -517,8 +576,7 @@ Result<Response> page_of_changes(const NodeState& node, Partition& partition, co
   if (const Status still = check_is_not_merging(partition); !still) return still.error();
   query->page_size = grown_page_size(query->page_size, *cursor, partition.data().clock());
   partition.tell_time();  // Readers need the present time even if no key of the partition expires.
-  Result<ChangePage> page =
-      read_changes(node, partition, *query, std::move(*cursor), reads_extents(request.key));
+  Result<ChangePage> page = read_changes(node, partition, *query, std::move(*cursor), request.key);
   if (!page) return page.error();
   ++partition.changes.served.pages;
   if (page->reset > ResetCause::start) ++partition.changes.served.resets;

@@ -13,6 +13,7 @@ void translate_times(crdt::Piece& piece, const Translate& translate) {
   for (crdt::PieceItem& item : piece.items) {
     item.until_ms = translate(item.until_ms);
     for (crdt::PieceValue& value : item.values) value.until_ms = translate(value.until_ms);
+    for (crdt::PieceExpiry& one : item.expiries) one = {translate(one.key_ms), translate(one.field_ms)};
   }
 }
 

@@ -27,7 +27,11 @@ struct EncodedChange {
   Change::Kind kind = Change::Kind::deleted;
   bool continues = false;
   Bytes piece, removed;
-  void fields(auto& io) { io(kind, continues, piece, removed); }
+  bool is_uniform = false;
+  void fields(auto& io) {
+    io(kind, continues, piece, removed);
+    io.behind(is_uniform, is_uniform);
+  }
 };
 
 struct EncodedChangePage {
@@ -58,7 +62,10 @@ Result<Change> decode_change(const EncodedChange& encoded) {
     return {Errc::version, "the node has sent a change that this program does not know: upgrade it"};
   auto piece = decode_piece(encoded.piece);
   if (!piece) return piece.error();
-  Change change{.kind = encoded.kind, .piece = std::move(*piece), .continues = encoded.continues};
+  Change change{.kind = encoded.kind,
+                .piece = std::move(*piece),
+                .continues = encoded.continues,
+                .is_uniform = encoded.is_uniform};
   for (size_t at = 0; at < encoded.removed.size(); at += sizeof(crdt::RowId))
     encoded.removed.copy(change.removed.emplace_back().data(), sizeof(crdt::RowId), at);
   return change;
@@ -142,7 +149,7 @@ Response response_of(const ChangePage& page) {
   encoded.has_all_shown = page.has_all_shown;
   encoded.changes.reserve(page.changes.size());
   for (const Change& change : page.changes) {
-    encoded.changes.push_back({change.kind, change.continues, encode(change.piece), {}});
+    encoded.changes.push_back({change.kind, change.continues, encode(change.piece), {}, change.is_uniform});
     for (const crdt::RowId& id : change.removed) encoded.changes.back().removed.append(id.data(), id.size());
   }
   Response response{.token = page.token};

@@ -45,12 +45,15 @@ struct Change {
   };
 
   Kind kind = Kind::deleted;
-  // The key and the hash are always set. The feed has only shown pieces, with their losing siblings.
+  // The key and the hash are always set. The feed has only shown pieces, with their losing siblings. A reader
+  // of the exact form also gets the hidden pieces of a whole key, as `items` changes that add to the key.
   crdt::Piece piece = {};
   std::vector<crdt::RowId> removed = {};  // The reader may never have had some of these items.
   // A large key is one `whole` change followed by `items` changes. All but the last one have this flag. The
   // series may also break off, and the key is then reported again before the next complete page.
   bool continues = false;
+  // Only in the exact form: the items that stay expire with the key, too, and a string has no siblings.
+  bool is_uniform = false;
   friend bool operator==(const Change&, const Change&) = default;
 };
 
@@ -88,9 +91,10 @@ struct ChangePage {
 struct FeedCursor {
   // The position within an update that did not fit into its page.
   struct Within {
-    Dot dot = {};             // The counter is 0 if there is no such update.
-    uint64_t keys_done = 0;   // This many keys of the update have been reported.
-    Bytes row = {};           // If not empty, the next key continues at this row's tag and id.
+    Dot dot = {};            // The counter is 0 if there is no such update.
+    uint64_t keys_done = 0;  // This many keys of the update have been reported.
+    // If not empty, the next key continues at this row's tag and id, or at this tag and position of a dump.
+    Bytes row = {};
     crdt::DotSet began = {};  // If not empty, that key has been reported whole since this version vector.
 
     // Returns whether the position is in Expiries::open instead of in an update.

@@ -245,10 +245,14 @@ Result<std::optional<FeedStep>> PartitionReader::take_dump(const Response& respo
                 .asked_at = asked_at_};
   std::vector<Change>& changes = step.changes;
   if (auto rest = rest_of_open_key()) changes.push_back(std::move(*rest));
+  std::vector<Change> hidden;
   // A page has at most one shown piece of each key.
   for (crdt::Piece& piece : page->pieces) {
-    if (piece.state != crdt::Piece::State::shown) continue;
-    if (!changes.empty() && changes.back().piece.key == piece.key && changes.back().piece.kind == piece.kind)
+    if (!piece.is_restorable()) continue;
+    if (piece.state == crdt::Piece::State::hidden)
+      hidden.push_back({Change::Kind::items, std::move(piece)});
+    else if (!changes.empty() && changes.back().piece.key == piece.key &&
+             changes.back().piece.kind == piece.kind)
       changes.back().piece = std::move(piece);
     else
       changes.push_back({Change::Kind::whole, std::move(piece)});
@@ -261,6 +265,7 @@ Result<std::optional<FeedStep>> PartitionReader::take_dump(const Response& respo
     at_.open_until_ms = changes.back().piece.until_ms;
     changes.back().continues = at_.open_kind != crdt::Piece::Kind::string;
   }
+  std::ranges::move(hidden, std::back_inserter(changes));
   at_.dump_cursor = std::move(page->next);
   if (step.ends_reset) at_.stage = Stage::dumped;
   if (options_.names_only) keep_names_only(changes);

@@ -44,6 +44,7 @@ struct ReaderOptions {
   std::optional<uint8_t> database = {};
   bool names_only = false;
   bool whole_strings = false;  // The owner chooses routing keys for which nodes send no extents below 16 MiB.
+  bool exact = false;  // The owner chooses routing keys for which nodes send the exact form of pieces.
   // A reader without a position begins at the present, and reports no reset for that.
   bool starts_now = false;
   // If this is false, a reset begins and ends in one step without changes. The owner then reads the

@@ -27,11 +27,12 @@ region::ReaderOptions feed_options_of(const Arguments& arguments) {
   return {
       .prefix = arguments.selection.prefix,
       .database = arguments.selection.database,
+      .exact = true,
       .page_size = arguments.page_keys < region::kDumpKeysMax ? arguments.page_keys : region::kChangesMax};
 }
 
 Line line_of_change(region::Change&& change, uint64_t read_ms) {
-  Line line{.piece = std::move(change.piece)};
+  Line line{.piece = std::move(change.piece), .is_uniform = change.is_uniform};
   if (change.kind == region::Change::Kind::items) {
     line.patch = Patch{read_ms, std::move(change.removed)};
   } else if (line.piece.items.empty()) {

@@ -27,21 +27,19 @@ uint64_t identity_of(const crdt::PieceItem& item, crdt::Piece::Kind kind) {
   crdt::RowId row{};
   const bool is_entry = kind == crdt::Piece::Kind::stream && !item.values.empty() &&
                         item.name.copy(row.data(), row.size()) == row.size() && crdt::streams::is_entry(row);
-  if (!is_entry) return crdt::hash_of({}, item.name).low;
+  if (!is_entry) return crdt::hash_of({}, item.name).low + static_cast<uint8_t>(kind);
   return crdt::hash_of(BytesView(item.name).substr(sizeof(crdt::streams::Lane)), item.values.front().value)
       .low;
 }
 
 }  // namespace
 
-struct ItemHashes {
-  uint64_t name = 0, content = 0, until_ms = 0;
-  bool is_found = false;
-
-  ItemHashes(const crdt::PieceItem& item, crdt::Piece::Kind kind, uint64_t expired_by_ms)
-      : name(identity_of(item, kind)),
-        content(hash_of_item(item, name, expired_by_ms)),
-        until_ms(item.until_ms) {}
+// Describes one saved value of an item.
+struct ValueHashes {
+  uint64_t name = 0, content = 0, end_ms = 0;
+  bool is_shown = false;  // Its piece was not hidden.
+  bool may_win = false;   // All values in front of it may have expired.
+  bool has_item = false, is_found = false;
 };
 
 // Holds one key of the backup, and what has been read back so far. A key without items must be absent.
@@ -49,10 +47,8 @@ struct ReadBack::Check {
   Key key;
   Duty duty = Duty::content;
   crdt::Piece::Kind kind{};
-  uint64_t until_ms = 0;
-  uint64_t siblings_expired_by_ms = 0;  // Both sides of the comparison omit the siblings that expire by then.
-  uint64_t first_expiry_ms = UINT64_MAX, last_expiry_ms = 0;  // of its values
-  std::vector<ItemHashes> items;
+  uint64_t first_expiry_ms = UINT64_MAX;  // of the key or a string's sibling
+  std::vector<ValueHashes> items;
   std::unordered_map<uint64_t, SavedNumber> numbers;  // by the hashes of the items' names
   size_t bytes = 0;
   Bytes sketch;  // A saved HyperLogLog must be a part of the key's HyperLogLog.
@@ -62,9 +58,20 @@ struct ReadBack::Check {
   bool exists = false, has_other_type = false, has_other_content = false, has_wrong_counter = false;
   bool is_replaced_list = false;  // A restore leaves such a list alone, as it does a newer string (rule 68).
 
-  void note_expiry(uint64_t at_ms) {
-    first_expiry_ms = std::min(first_expiry_ms, at_ms == 0 ? UINT64_MAX : at_ms);
-    last_expiry_ms = std::max(last_expiry_ms, at_ms == 0 ? UINT64_MAX : at_ms);
+  void note_values(const crdt::Piece& piece, const crdt::PieceItem& item, uint64_t expired_by_ms) {
+    const uint64_t name = identity_of(item, piece.kind);
+    const bool is_shown = piece.state == crdt::Piece::State::shown;
+    bool may_win = is_shown || !piece.is_string() || first_expiry_ms <= expired_by_ms;
+    for (size_t i = 0; i < item.value_count(); ++i) {
+      const uint64_t end_ms = expiry_of(piece, item, i).end_ms();
+      items.push_back({name, hash_of_value(piece, item, i, name), end_ms, is_shown, may_win});
+      // HyperLogLogs unite as soon as one of them wins.
+      if (piece.kind == crdt::Piece::Kind::string && first_expiry_ms <= expired_by_ms)
+        items.back().is_found = crdt::is_sketch(item.values[i].value);
+      may_win = may_win && end_ms <= expired_by_ms;
+      if (piece.is_string()) first_expiry_ms = std::min(first_expiry_ms, end_ms);
+    }
+    if (piece.until_ms != 0) first_expiry_ms = std::min(first_expiry_ms, piece.until_ms);
   }
 
   void note_number(const crdt::PieceItem& item, uint64_t time_ms) {
@@ -75,42 +82,60 @@ struct ReadBack::Check {
     if (totals) numbers[identity_of(item, kind)] = {value.value, stamp, std::move(*totals)};
   }
 
+  void compare_values(const crdt::Piece& held, const crdt::PieceItem& item, uint64_t name) {
+    const std::span saved(std::ranges::lower_bound(items, name, {}, &ValueHashes::name),
+                          std::ranges::upper_bound(items, name, {}, &ValueHashes::name));
+    for (size_t i = 0; i < item.value_count(); ++i) {
+      const uint64_t content = hash_of_value(held, item, i, name);
+      const bool wins = i == 0 && held.state == crdt::Piece::State::shown;
+      bool is_saved = false;
+      for (ValueHashes& one : saved) {
+        one.has_item = true;
+        if (one.content == content && (one.may_win || !wins)) one.is_found = is_saved = true;
+      }
+      has_other_content = has_other_content || !is_saved;
+    }
+  }
+
   void compare(const crdt::Piece& held) {
     exists = true;
+    for (const crdt::PieceItem& item : held.items) compare_values(held, item, identity_of(item, held.kind));
+    if (held.state != crdt::Piece::State::shown) return;
     if (const auto shown = list_version_in(held); shown && shown != list_version) is_replaced_list = true;
     has_other_type = has_other_type || held.kind != kind;
-    has_other_content = has_other_content || has_other_type || held.until_ms != until_ms;
     for (const crdt::PieceItem& item : held.items) {
-      const ItemHashes hashes(item, held.kind, siblings_expired_by_ms);
-      const std::span saved(std::ranges::lower_bound(items, hashes.name, {}, &ItemHashes::name),
-                            std::ranges::upper_bound(items, hashes.name, {}, &ItemHashes::name));
-      for (ItemHashes& one : saved) one.is_found = true;
-      has_other_content = has_other_content || saved.empty() || saved.front().content != hashes.content;
       if (held.kind == crdt::Piece::Kind::string && !item.values.empty())
         lacks_sketch = crdt::adds_to_sketch(sketch, item.values.front().value);
       if (item.context.empty() || has_other_type) continue;
-      const auto number = numbers.find(hashes.name);
+      const auto number = numbers.find(identity_of(item, kind));
       const std::optional<crdt::Row> counter = region::decode_counter(item.context);
       has_wrong_counter |= number != numbers.end() && counter && number->second.is_wrong_in(*counter);
     }
   }
 
   bool has_all_items(uint64_t expired_by_ms) const {
-    return std::ranges::all_of(items, [expired_by_ms](const ItemHashes& item) {
-      return item.is_found || (item.until_ms != 0 && item.until_ms <= expired_by_ms);
+    return std::ranges::all_of(items, [&](const ValueHashes& one) {
+      return one.has_item || !one.is_shown || one.end_ms <= expired_by_ms;
     });
   }
 
+  bool has_all_values(uint64_t expired_by_ms) const {
+    return std::ranges::all_of(
+        items, [&](const ValueHashes& one) { return one.is_found || one.end_ms <= expired_by_ms; });
+  }
+
   bool is_equal(uint64_t expired_by_ms) const {
-    return !has_other_content && !has_wrong_counter && has_all_items(expired_by_ms);
+    return !has_other_content && !has_wrong_counter && has_all_values(expired_by_ms);
   }
 
   bool fails_duty(uint64_t expired_by_ms) const {
     if (items.empty()) return exists;
     if ((has_wrong_counter || lacks_sketch) && first_expiry_ms > expired_by_ms) return true;
-    if (duty == Duty::nothing || last_expiry_ms <= expired_by_ms) return false;
-    if (duty == Duty::content && first_expiry_ms > expired_by_ms) return !is_equal(expired_by_ms);
-    if (kind == crdt::Piece::Kind::extents) return !exists;  // A restore leaves another string alone.
+    if (duty == Duty::nothing) return false;
+    if (!exists) return !has_all_values(expired_by_ms);
+    if (duty == Duty::content)
+      return first_expiry_ms > expired_by_ms ? !is_equal(expired_by_ms) : !has_all_values(expired_by_ms);
+    if (kind == crdt::Piece::Kind::extents) return false;  // A restore leaves another string alone.
     return !has_other_type && !is_replaced_list && !has_all_items(expired_by_ms);
   }
 };
@@ -124,7 +149,7 @@ bool ReadBack::Partition::has_lost_keys() const {
 ReadBack::ReadBack(const Cluster& cluster, Selection selection)
     : cluster_(cluster),
       selection_(std::move(selection)),
-      routing_keys_(own_routing_keys(cluster)),
+      routing_keys_(own_routing_keys(cluster, false, true)),
       calls_(cluster.client()),
       partitions_(routing_keys_.size()) {}
 
@@ -176,26 +201,23 @@ void ReadBack::read_page(size_t partition, const region::DumpQuery& query,
   calls_.start(std::move(request), cluster_.region().id, std::move(take));
 }
 
-void ReadBack::expect(const crdt::Piece& saved, Duty duty) {
-  const std::optional<crdt::Piece> rest = without_expired_winner(saved, wall_now_ms());
-  const crdt::Piece& piece = rest ? *rest : saved;
+void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
   if (!next_) {
-    next_ = std::make_shared<Check>(Check{piece.key, duty, piece.kind, piece.until_ms, expiry_horizon_ms()});
-    next_->note_expiry(piece.until_ms);
-    next_->note_expiry(saved.until_ms);
+    next_ = std::make_shared<Check>(Check{piece.key, duty, piece.kind});
     next_->bytes = piece.key.size();
   }
-  if (!next_->list_version) next_->list_version = list_version_in(piece);
+  const bool is_shown = piece.state == crdt::Piece::State::shown;
+  const uint64_t expired_by_ms = expiry_horizon_ms();
+  if (is_shown && !next_->list_version) next_->list_version = list_version_in(piece);
   for (const crdt::PieceItem& item : piece.items) {
-    next_->items.emplace_back(item, piece.kind, next_->siblings_expired_by_ms);
+    next_->note_values(piece, item, expired_by_ms);
+    next_->bytes += item.name.size() + value_bytes(item);
+    if (!is_shown || expiry_of(piece, item, 0).end_ms() <= expired_by_ms) continue;
     if (sums_time_ms_ && duty != Duty::content && piece.kind < crdt::Piece::Kind::list)
       next_->note_number(item, *sums_time_ms_);
     if (duty == Duty::items && piece.kind == crdt::Piece::Kind::string &&
         crdt::is_sketch(item.values.front().value))
       next_->sketch = item.values.front().value;
-    next_->bytes += item.name.size() + value_bytes(item);
-    for (size_t i = 1; i < item.values.size() && piece.kind == crdt::Piece::Kind::string; ++i)
-      next_->note_expiry(item.values[i].until_ms);
   }
 }
 
@@ -207,7 +229,7 @@ Status ReadBack::expect_deleted(KeyView key) {
 Status ReadBack::end_key() {
   const CheckPointer check = std::exchange(next_, nullptr);
   if (!check) return ok();
-  std::ranges::sort(check->items, {}, &ItemHashes::name);
+  std::ranges::sort(check->items, {}, &ValueHashes::name);
   const auto has_room = [&] {
     return keys_ == 0 || (keys_ < kCheckedKeysMax && items_ + check->items.size() <= kCheckedItemsMax &&
                           bytes_ + check->bytes <= kCheckedBytesMax);
@@ -225,8 +247,7 @@ void ReadBack::read(const CheckPointer& check, Bytes cursor) {
   read_page(index_of(key), {std::move(cursor), key.bytes(), key.database(), 1, !check->numbers.empty()},
             [this, check](region::DumpPage&& page) {
               for (const crdt::Piece& piece : page.pieces)
-                if (piece.key == check->key && piece.state == crdt::Piece::State::shown)
-                  check->compare(piece);
+                if (piece.key == check->key && piece.is_restorable()) check->compare(piece);
               const auto next = region::split_dump_cursor(page.next);
               if (!next || next->second.empty() || next->first != KeyView(check->key)) return judge(*check);
               read(check, std::move(page.next));

@@ -49,8 +49,8 @@ class ReadBack {
   // The restore has made an update.
   void note_update(KeyView key);
 
-  // The shown lines of one key must be consecutive, and end_key() follows them.
-  void expect(const crdt::Piece& saved, Duty duty);
+  // The restorable lines of one key must be consecutive, and end_key() follows them.
+  void expect(const crdt::Piece& piece, Duty duty);
   Status end_key();
   Status expect_deleted(KeyView key);
   // Names every key that is not as the backup has it.

@@ -40,7 +40,7 @@ class FeedReader::Impl {
  public:
   Impl(const Cluster& cluster, const region::ReaderOptions& options)
       : cluster_(cluster), selection_{options.prefix, options.database}, calls_(cluster.client()) {
-    for (Key& key : backup::own_routing_keys(cluster, options.whole_strings)) {
+    for (Key& key : backup::own_routing_keys(cluster, options.whole_strings, options.exact)) {
       const PartitionId id{static_cast<uint16_t>(partitions_++)};
       if (!region::has_feed(cluster.topology().placement, id, options.database)) continue;
       waiting_.emplace(Instant(), followed_.size());

@@ -9,7 +9,10 @@
 #include "crdt/encoding/digest.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/types/streams/stream_items.h"
+#include "region/request/arguments.h"
 #include "region/request/refusals.h"
+#include "region/request/request_backup.h"
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/prompt.h"
 #include "tools/atoll/transfer/cluster/list_pieces.h"
 #include "tools/atoll/transfer/cluster/plan.h"
@@ -83,6 +86,19 @@ Status check_long_names(const Cluster& cluster, const Key& key) {
                              region::kOnceAllSupport};
 }
 
+Status check_exact_form(const Cluster& cluster, const Key& key) {
+  const Instant gives_up =
+      monotonic_now() + Duration::millis(std::min(cluster.retry_limit_ms(), kTypeProbeMsMax));
+  while (!has_exact_backups(cluster, key.bytes())) {
+    if (monotonic_now() >= gives_up)
+      return {Errc::version, "cannot write " + key_text(key) +
+                                 ", whose conflicting values need version 0.7 on all nodes: start or upgrade "
+                                 "the remaining nodes, or import the output of `atoll export --from`"};
+    sleep_for(Duration::millis(100));
+  }
+  return ok();
+}
+
 bool is_saved_group(const crdt::PieceItem& item) {
   if (item.values.empty()) return false;
   const auto decoded = crdt::streams::decode_item(item.name, item.values.front().value);
@@ -128,7 +144,7 @@ bool await_other_regions(const Arguments& arguments, const Cluster& cluster, con
 bool Survey::add(const Line& line) {
   const crdt::Piece& piece = line.piece;
   const bool is_first = counter_.add(line);
-  if (!line.is_shown()) {
+  if (!line.is_restorable()) {
     ++(piece.state == crdt::Piece::State::hidden ? hidden : lost);
     return false;
   }
@@ -138,20 +154,26 @@ bool Survey::add(const Line& line) {
   if (!long_name_key && (is_long(piece.key) || std::ranges::any_of(piece.items, has_long_name)))
     long_name_key = piece.key;
   if (!newer_key && (piece.kind == crdt::Piece::Kind::stream || has_field_ttls(piece))) newer_key = piece.key;
+  if (!exact_key && needs_exact_form(piece)) exact_key = piece.key;
+  if ((!is_first || line.more) && !piece.is_string() && needs_own_times(piece))
+    with_own_times_.insert(piece.key);
+  if (!is_first && is_key_expired_) --expired;
+  is_key_expired_ = (is_first || is_key_expired_) && has_expired(piece, now_ms_);
+  if (is_key_expired_) ++expired;
   const bool has_outlived_winner = is_past(piece.until_ms, now_ms_) && !has_expired(piece, now_ms_);
   expired_conflicts += std::ranges::count_if(piece.items, [&](const crdt::PieceItem& item) {
-    return item.values.size() > 1 &&
+    return item.values.size() > 1 && item.expiries.empty() &&
            (is_past(item.until_ms, now_ms_) || (has_outlived_winner && !item.context.empty()));
   });
   if (!expired_conflict_key && expired_conflicts > 0) expired_conflict_key = piece.key;
   if (!is_first && piece.kind == crdt::Piece::Kind::stream)
     for (const crdt::PieceItem& item : piece.items)
-      if (is_saved_group(item)) context_items_[piece.key].push_back(item);
-  if ((!is_first || line.more) && list_version_in(piece))
-    context_items_[piece.key] = {item_of_version(piece)};
+      if (is_saved_group(item)) context_items_[{piece.key, piece.kind}].push_back(item);
+  if ((!is_first || line.more) && line.is_shown() && list_version_in(piece))
+    context_items_[{piece.key, piece.kind}] = {item_of_version(piece)};
   if (piece.kind == crdt::Piece::Kind::extents) {
     if (!extents_key) extents_key = piece.key;
-    Bytes& hash = context_items_.try_emplace(piece.key, 1).first->second.front().name;
+    Bytes& hash = context_items_.try_emplace({piece.key, piece.kind}, 1).first->second.front().name;
     for (const crdt::PieceItem& item : piece.items)
       hash = crdt::to_hex(crdt::hash_of(hash + item.name, item.values.front().value));
   }
@@ -159,27 +181,35 @@ bool Survey::add(const Line& line) {
   if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();
   common_prefix.erase(std::ranges::mismatch(common_prefix, piece.key.bytes()).in1, common_prefix.end());
-  if (has_expired(piece, now_ms_) && !(line.more && has_field_ttls(piece))) ++expired;
   witnesses.add(piece.key);
   return true;
 }
 
 std::vector<crdt::PieceItem> Survey::context_items_for(const crdt::Piece& piece) const {
-  if (const auto hash = context_items_.find(piece.key);
+  if (const auto hash = context_items_.find({piece.key, piece.kind});
       piece.kind == crdt::Piece::Kind::extents && hash != context_items_.end())
     return hash->second;
-  if (piece.kind == crdt::Piece::Kind::list) {
-    const auto known = context_items_.find(piece.key);
+  if (piece.kind == crdt::Piece::Kind::list && piece.state == crdt::Piece::State::shown) {
+    const auto known = context_items_.find({piece.key, piece.kind});
     return known != context_items_.end() ? known->second : std::vector{item_of_version(piece)};
   }
   std::vector<crdt::PieceItem> groups;
   if (piece.kind != crdt::Piece::Kind::stream) return groups;
   std::ranges::copy_if(piece.items, std::back_inserter(groups), is_saved_group);
-  if (const auto later = context_items_.find(piece.key); later != context_items_.end())
+  if (const auto later = context_items_.find({piece.key, piece.kind}); later != context_items_.end())
     for (const crdt::PieceItem& group : later->second)
       if (groups.size() < crdt::kPieceItemsMax && std::ranges::count(groups, group) == 0)
         groups.push_back(group);
   return groups;
+}
+
+bool has_exact_backups(const Cluster& cluster, const Bytes& prefix) {
+  region::Request probe = region::dump_request(Bytes(region::kExactReader), {.prefix = prefix});
+  region::arg::DatabasePlusOne::set(probe, region::kAsksForExactForm);
+  probe.deadline_ms = std::min(cluster.retry_limit_ms(), kTypeProbeMsMax);
+  const region::Response response =
+      cluster.client().call(std::move(probe), {std::nullopt, cluster.region().id});
+  return response.outcome != region::Outcome::rejected || response.code != Errc::invalid;
 }
 
 size_t value_bytes_max(const Cluster& cluster) {
@@ -210,10 +240,12 @@ Status check_write_rights(const Cluster& cluster, const Survey& survey, const So
       return stored;
   if (survey.ordered_key)
     if (Status stored = check_ordered_types(cluster, *survey.ordered_key); !stored) return stored;
+  if (survey.exact_key)
+    if (Status stored = check_exact_form(cluster, *survey.exact_key); !stored) return stored;
   if (*may) return ok();
   Calls calls(cluster.client());
   Status walked = source([&](Line&& line) {
-    if (!line.is_shown()) return ok();
+    if (!line.is_restorable()) return ok();
     const auto judge = [&cluster, key = line.piece.key](region::Response&& response) -> Status {
       if (!is_forbidden(response)) return check_judged(cluster, response);
       return {Errc::forbidden, "this user may not write the key " + key_text(key) +
@@ -232,13 +264,14 @@ void warn_of_unwritten(const Arguments& arguments, const Survey& survey) {
   if (survey.hidden > 0)
     arguments.warn(
         "skipping " + counted(survey.hidden, "line") +
-        R"( with "state":"hidden": values that a concurrent write had hidden are not written back)");
+        R"( with "state":"hidden": only a backup of format 4 can restore values that a conflict hides)");
   if (survey.expired_conflict_key)
-    arguments.warn("found " + counted(survey.expired_conflicts, "conflict") +
-                   " in hash fields or counters whose winning value has expired, first in the key " +
-                   key_text(*survey.expired_conflict_key) +
-                   ": other values or increments may have had longer TTLs, which are not saved, so they are "
-                   "not written back; `atoll export --from` prints the saved values");
+    arguments.warn(
+        "found " + counted(survey.expired_conflicts, "conflict") +
+        " in hash fields or counters whose winning value has expired, first in the key " +
+        key_text(*survey.expired_conflict_key) +
+        ": other values or increments may have had longer TTLs, which older formats lack, so they are "
+        "not written back; `atoll export --from` prints the saved values");
 }
 
 Status confirm(const Arguments& arguments) { return arguments.yes ? ok() : ask_to_go_on(arguments.json); }
@@ -256,7 +289,8 @@ Result<uint64_t> load(const Source& source, const Survey& survey, Loader& loader
       meter.count_key();
     }
     meter.advance(counter.keys(), survey.keys());
-    if (!line.is_shown() || !is_wanted) return ok();
+    if (!line.is_restorable() || !is_wanted) return ok();
+    line.piece.has_own_times |= !line.piece.is_string() && survey.has_own_times(line.piece.key);
     std::vector<crdt::PieceItem> context_items = survey.context_items_for(line.piece);
     return loader.put(std::move(line.piece), std::move(context_items));
   });

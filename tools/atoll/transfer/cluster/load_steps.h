@@ -6,7 +6,9 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "tools/atoll/base/times.h"
@@ -31,15 +33,18 @@ class Survey {
   uint64_t keys() const { return counter_.keys(); }
   // Returns the items for crdt::PutBack::context_items.
   std::vector<crdt::PieceItem> context_items_for(const crdt::Piece& piece) const;
+  // Returns whether any piece of the collection has values that do not expire with the key.
+  bool has_own_times(const Key& key) const { return with_own_times_.contains(key); }
 
   uint64_t expired = 0;
   uint64_t hidden = 0, lost = 0;            // The lines that cannot be written back.
-  uint64_t expired_conflicts = 0;           // The expired fields and sums that have siblings.
+  uint64_t expired_conflicts = 0;           // An older format lacks the TTLs of these items' siblings.
   std::optional<Key> expired_conflict_key;  // The first key with such a field or sum.
   std::optional<Key> ordered_key;           // The first sorted set or list.
   std::optional<Key> long_name_key;         // The first key that is long, or has a long member or field name.
   std::optional<Key> newer_key;             // The first stream, or hash with TTLs of fields.
   std::optional<Key> extents_key;           // The first string in extents.
+  std::optional<Key> exact_key;             // The first key that only format 4 can express.
   Bytes common_prefix;
   Witnesses witnesses;
 
@@ -48,9 +53,14 @@ class Survey {
   KeyCounter counter_;
   // Only keys of several lines and strings in extents have an entry, so small streams and lists take no
   // memory.
-  std::map<Key, std::vector<crdt::PieceItem>> context_items_;
+  std::map<std::pair<Key, crdt::Piece::Kind>, std::vector<crdt::PieceItem>> context_items_;
+  std::set<Key> with_own_times_;
+  bool is_key_expired_ = false;  // All lines of the current key so far have expired.
 };
 
+// Returns false if a node says that it cannot save and restore the exact form of pieces yet. The user must
+// have the right to read the keys with this prefix.
+bool has_exact_backups(const Cluster& cluster, const Bytes& prefix);
 // The concurrent values of a key have a total size limit, of which each region gets an equal share.
 size_t value_bytes_max(const Cluster& cluster);
 // Fails unless the user may write every key with the prefix. `option` is the option that deletes such keys.

@@ -53,10 +53,18 @@ uint64_t number_items(crdt::Piece& piece, uint64_t before) {
 // Counts the items that add to the collection's size, and cannot expire by themselves.
 uint64_t count_lasting_items(const crdt::Piece& piece) {
   return static_cast<uint64_t>(std::ranges::count_if(piece.items, [&piece](const crdt::PieceItem& item) {
+    if (piece.has_own_times &&
+        (piece.state != crdt::Piece::State::shown || expiry_of(piece, item, 0).key_ms != 0))
+      return false;
     if (piece.kind != crdt::Piece::Kind::stream) return item.until_ms == 0;
     crdt::RowId row{};
     return item.name.copy(row.data(), row.size()) == row.size() && crdt::streams::is_entry(row);
   }));
+}
+
+bool continues_extents(const crdt::Piece& piece) {
+  return piece.kind == crdt::Piece::Kind::extents && !piece.items.empty() &&
+         !crdt::is_length_item(piece.items.front());
 }
 
 region::Op size_operation(crdt::Piece::Kind kind) {
@@ -98,11 +106,18 @@ PutBackMode Loader::adding_mode(const Job& job) const {
 }
 
 Status Loader::put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items) {
+  if (piece.state == crdt::Piece::State::hidden && !continues_extents(piece))
+    if (Status ended = put_held(true); !ended) return ended;
   if (piece.kind != crdt::Piece::Kind::extents) return put_now(std::move(piece), std::move(context_items));
   if (held_.items.empty())
     portion_ = {context_items.empty()
                     ? std::to_string(wall_now_ms()) + ":" + std::to_string(std::random_device()())
                     : std::move(context_items.front().name)};
+  if (piece.state == crdt::Piece::State::hidden || piece.is_bitmap) {
+    uint64_t& stamp = piece.items.front().values.front().stamp;
+    if (held_.items.empty()) portion_.string += std::to_string(string_stamp_ = stamp);
+    stamp = string_stamp_;
+  }
   Status sent = put_held(false);
   held_ = std::move(piece);
   return sent;
@@ -114,9 +129,7 @@ bool Loader::is_cached(const Job& job) const {
 
 Status Loader::end_key() {
   if (!held_.items.empty()) return put_held(true);
-  if (!last_ || last_->items_before == 0 || last_->put.piece.kind == crdt::Piece::Kind::extents ||
-      !is_cached(*last_))
-    return ok();
+  if (!last_ || last_->items_before == 0 || last_->put.piece.is_string() || !is_cached(*last_)) return ok();
   if (Status ran = calls_.run_until([this] { return last_->is_done; }); !ran) return ran;
   const JobPointer last = std::exchange(last_, nullptr);
   return last->counted == Fate::written ? remove_remnant(*last) : ok();
@@ -156,9 +169,12 @@ Status Loader::put_now(crdt::Piece&& piece, std::vector<crdt::PieceItem> context
   job->bytes = job->put.piece.key.size();
   job->size_min = (continues ? last_->size_min : 0) + count_lasting_items(job->put.piece);
   for (const crdt::PieceItem& item : job->put.context_items) job->bytes += value_bytes(item);
+  job->newest_ms = continues ? last_->newest_ms : options_.time_ms;
   for (crdt::PieceItem& item : job->put.piece.items) {
     if (!options_.trusts_contexts) item.context.clear();
     repair_stamps(item.values, options_.time_ms, stamp_ms_max_);
+    for (const crdt::PieceValue& value : item.values)
+      job->newest_ms = std::max(job->newest_ms, crdt::Hlc{value.stamp}.wall_ms());
     job->has_context |= !item.context.empty();
     job->bytes += item.name.size() + value_bytes(item);
   }
@@ -172,13 +188,26 @@ Status Loader::put_now(crdt::Piece&& piece, std::vector<crdt::PieceItem> context
            "may still remove items of the key: run the command again when all nodes are up");
     job->counted = last_->counted;
     job->items_before = last_->items_before + last_->rows;
-    if (last_->has_further_items) {
+    job->front = last_->front;
+    if (last_->has_further_items && job->put.piece.state == crdt::Piece::State::shown) {
       --tally_[Fate::kept];
       ++tally_[job->counted.emplace(Fate::equal)];
     }
-    if (job->put.piece.kind != crdt::Piece::Kind::extents) job->put.mode = adding_mode(*job);
+    job->put.mode = continues_extents(job->put.piece) ? last_->put.mode : adding_mode(*job);
   }
-  return start(job);
+  return job->put.piece.state != crdt::Piece::State::hidden || place_hidden(*job, continues) ? start(job)
+                                                                                             : ok();
+}
+
+// Returns false if the hidden piece is left out, because the key has kept other content.
+bool Loader::place_hidden(Job& job, bool continues) const {
+  crdt::Piece& piece = job.put.piece;
+  const bool follows_uncovered = continues && last_->is_uncovered && last_->put.piece.kind == piece.kind;
+  job.is_uncovered = job.front == Front::expired ||
+                     (follows_uncovered && (job.front == Front::refused || continues_extents(piece)));
+  if (job.is_uncovered) piece.state = crdt::Piece::State::shown;
+  job.put.time_ms = job.newest_ms;
+  return job.is_uncovered || job.front == Front::present;
 }
 
 Status Loader::remove(KeyView key) {
@@ -266,7 +295,8 @@ Status Loader::end_with(Job& job, PutBackResult result, const region::Response& 
                  "increments");
   }
   const Fate fate = job.sibling_rounds > 0 ? Fate::written : fate_of(result);
-  job.has_further_items = fate == Fate::equal && job.counted.value_or(fate) <= fate &&
+  if (fate == Fate::equal) job.front = Front::present;
+  job.has_further_items = fate == Fate::equal && !job.is_uncovered && job.counted.value_or(fate) <= fate &&
                           region::collection_size_of(response).value_or(0) > job.items_before + job.rows;
   return end(job, job.has_further_items ? Fate::kept : fate);
 }
@@ -309,10 +339,13 @@ Status Loader::refuse(Job& job, const std::string& reason) {
 }
 
 Status Loader::end(Job& job, Fate fate) {
+  if (fate != Fate::expired && fate != Fate::deleted)
+    job.front = std::max(job.front, fate == Fate::written ? Front::present : Front::refused);
   if (job.counted) {
     --tally_[*job.counted];
     // The earlier pieces of a string have only been staged.
-    if (!job.is_other_list || job.put.piece.kind != crdt::Piece::Kind::extents)
+    const bool is_void = job.is_other_list && job.put.piece.kind == crdt::Piece::Kind::extents;
+    if (!is_void && (*job.counted != Fate::deleted || fate != Fate::written))
       fate = std::max(fate, *job.counted);
   }
   ++tally_[fate];

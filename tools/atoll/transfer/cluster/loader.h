@@ -64,6 +64,9 @@ class Loader {
   const Tally& tally() const { return tally_; }
 
  private:
+  // What has become of the key's winning content. Hidden pieces are written only behind that content.
+  enum class Front : uint8_t { expired, refused, present };
+
   struct Job {
     crdt::PutBack put;  // A piece without items deletes its key.
     size_t rows = 1, bytes = 0;
@@ -78,6 +81,9 @@ class Loader {
     bool has_further_items = false;
     bool is_other_list = false;   // The key holds a list with other items.
     std::optional<Fate> counted;  // The fate of the key's earlier pieces.
+    Front front = Front::expired;
+    bool is_uncovered = false;  // The piece was hidden, but all that had hidden it has expired.
+    uint64_t newest_ms = 0;     // This is the latest timestamp of the key's pieces so far.
     Instant attempt_began, attempt_ends, gives_up = Instant::never();
 
     bool deletes() const { return put.piece.items.empty(); }
@@ -89,6 +95,7 @@ class Loader {
   Status remove_remnant(const Job& last);
   Status put_held(bool is_last);
   Status put_now(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items);
+  bool place_hidden(Job& job, bool continues) const;
   Status start(const JobPointer& job);
   void send(const JobPointer& job);
   Status take_result(const JobPointer& job, const region::Response& response);
@@ -107,6 +114,7 @@ class Loader {
   JobPointer last_;
   crdt::Piece held_;  // This piece of a string waits until the loader knows whether it is the last.
   crdt::SavedPortion portion_;
+  uint64_t string_stamp_ = 0;               // The first piece of the held string has had this timestamp.
   size_t jobs_ = 0, rows_ = 0, bytes_ = 0;  // in flight
   Tally tally_;
 };

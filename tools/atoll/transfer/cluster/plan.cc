@@ -5,6 +5,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/deltas/extent_items.h"
+#include "crdt/types/streams/stream_items.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -17,9 +18,9 @@ uint64_t chained_hash(uint64_t before, uint64_t number, BytesView bytes) {
   return crdt::hash_of(head, bytes).low;
 }
 
-// A string's hash is a sum over its length, its extents without their trailing zeros, and its siblings. These
-// seeds keep the three apart.
-constexpr uint64_t kSeedOfLength = uint64_t{1} << 62, kSeedOfSibling = uint64_t{1} << 63;
+// A string's hash is a sum over its length and its extents without their trailing zeros. This seed keeps the
+// two apart.
+constexpr uint64_t kSeedOfLength = uint64_t{1} << 62;
 
 uint64_t hash_of_bytes(uint64_t offset, BytesView bytes) {
   uint64_t sum = 0;
@@ -36,74 +37,64 @@ uint64_t hash_of_extent(const crdt::PieceItem& item) {
   return hash_of_bytes(crdt::offset_of_slot(crdt::slot_of_item(item)), crdt::plane_in(item).bytes());
 }
 
-uint64_t hash_of_string(BytesView value) {
+uint64_t hash_of_plain_string(BytesView value) {
   return chained_hash(kSeedOfLength, value.size(), {}) + hash_of_bytes(0, value);
+}
+
+bool is_top_of_lane(const crdt::Piece& piece, const crdt::PieceItem& item) {
+  if (piece.kind != Kind::stream || item.values.empty()) return false;
+  const auto decoded = crdt::streams::decode_item(item.name, item.values.front().value);
+  return decoded && std::holds_alternative<crdt::streams::Top>(*decoded);
 }
 
 }  // namespace
 
-// Siblings are summed, because a restore may order the siblings of a counter differently.
-uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t now_ms) {
-  if (item.values.empty()) return of_name;
-  const uint64_t of_winner = chained_hash(of_name, item.until_ms, item.values.front().value);
-  uint64_t sum = of_winner;
-  for (auto sibling = item.values.begin() + 1; sibling != item.values.end(); ++sibling)
-    if (!is_past(sibling->until_ms, now_ms))
-      sum += chained_hash(of_winner, sibling->until_ms, sibling->value);
+// A restored stream may keep the top of a lane for as long as the entries of other lanes.
+uint64_t hash_of_value(const crdt::Piece& piece, const crdt::PieceItem& item, size_t index, uint64_t before) {
+  const crdt::PieceExpiry expiry =
+      is_top_of_lane(piece, item) ? crdt::PieceExpiry() : expiry_of(piece, item, index);
+  return chained_hash(chained_hash(before, expiry.key_ms, {}), expiry.field_ms,
+                      item.values.empty() ? BytesView() : item.values[index].value);
+}
+
+// The order of the siblings decides which of them is read after the winning value has expired.
+uint64_t Plan::hash_of_string(const crdt::Piece& piece, const crdt::PieceItem& item) {
+  uint64_t sum = 0;
+  for (size_t i = 0; i < item.values.size(); ++i) {
+    const uint64_t end_ms = expiry_of(piece, item, i).end_ms();
+    if (end_ms <= now_ms_) continue;
+    if (piece.kind == Kind::string || crdt::is_length_item(item)) ++index_;
+    sum += (chained_hash(chained_hash(0, index_, {}), end_ms, {}) | 1) *
+           (piece.kind == Kind::extents ? hash_of_extent(item) : hash_of_plain_string(item.values[i].value));
+  }
   return sum;
 }
 
-std::optional<crdt::Piece> without_expired_winner(const crdt::Piece& piece, uint64_t now_ms) {
-  if (piece.kind != Kind::string || !is_past(piece.until_ms, now_ms) || has_expired(piece, now_ms) ||
-      !piece.items.front().context.empty())
-    return std::nullopt;
-  crdt::Piece rest = piece;
-  std::vector<crdt::PieceValue>& values = rest.items.front().values;
-  values.erase(values.begin());
-  std::erase_if(values, [now_ms](const crdt::PieceValue& value) { return is_past(value.until_ms, now_ms); });
-  rest.until_ms = std::exchange(values.front().until_ms, 0);
-  return rest;
+// A list that was built again has other positions, and must not get its items a second time.
+uint64_t Plan::hash_of_item(const crdt::Piece& piece, const crdt::PieceItem& item) {
+  uint64_t hash = piece.kind == Kind::list ? chained_hash(kSeedOfLength, index_++, {})
+                                           : chained_hash(0, static_cast<uint8_t>(piece.kind), item.name);
+  for (size_t i = 0; i < item.value_count(); ++i)
+    if (expiry_of(piece, item, i).end_ms() > now_ms_) hash = hash_of_value(piece, item, i, hash);
+  return hash;
 }
 
-// The order of a string's siblings decides which of them is read after the winning value has expired.
-void Plan::add_sibling(BytesView value, uint64_t until_ms) {
-  if (is_past(until_ms, now_ms_)) return;
-  current_->hash += chained_hash(chained_hash(kSeedOfSibling, index_++, {}), until_ms, value);
-}
-
-// The hashes of items are summed, so the hash of a collection does not depend on how it was cut into pieces.
-void Plan::add_shown(const crdt::Piece& piece) {
-  if (!current_) {
-    index_ = 0;
-    const Kind kind = piece.kind == Kind::extents ? Kind::string : piece.kind;
-    current_ = Content{chained_hash(0, piece.until_ms << 8 | static_cast<uint8_t>(kind), {}), false,
-                       piece.until_ms != 0, State::expired, kind == Kind::string};
-  }
-  if (!has_expired(piece, now_ms_)) current_->state = State::missing;
-  for (const crdt::PieceItem& item : piece.items) {
-    if (is_past(item.until_ms, now_ms_)) continue;
-    current_->has_counter |= !item.context.empty();
-    if (current_->is_string) {
-      current_->hash +=
-          piece.kind == Kind::extents ? hash_of_extent(item) : hash_of_string(item.values.front().value);
-      for (size_t i = 1; i < item.values.size(); ++i)
-        add_sibling(item.values[i].value, item.values[i].until_ms);
-      continue;
-    }
-    // A list that was built again has other positions, and must not get its items a second time.
-    const uint64_t of_name =
-        piece.kind == Kind::list ? chained_hash(0, index_++, {}) : chained_hash(0, 0, item.name);
-    current_->hash += hash_of_item(item, of_name, now_ms_);
-  }
-}
-
+// The hashes of items are summed, so the hash of a key does not depend on how it was cut into pieces, nor on
+// which of its values were hidden before others expired.
 std::optional<Plan::Content> Plan::sum_up(const Line& line) {
   const crdt::Piece& piece = line.piece;
-  if (line.is_shown()) {
-    const std::optional<crdt::Piece> rest = without_expired_winner(piece, now_ms_);
-    add_shown(rest ? *rest : piece);
-  } else if (current_ && current_->is_string && is_hidden_sibling(piece)) {
-    add_sibling(piece.items.front().values.front().value, piece.until_ms);
+  if (!current_ && line.is_restorable()) {
+    index_ = 0;
+    current_ = Content{.expires = piece.until_ms != 0, .state = State::expired};
+  }
+  if (current_ && (line.is_restorable() || is_hidden_sibling(piece))) {
+    Content& content = *current_;
+    for (const crdt::PieceItem& item : piece.items) {
+      if (has_expired(piece, item, now_ms_)) continue;
+      if (line.is_restorable()) content.state = State::missing;
+      content.has_counter |= !item.context.empty();
+      content.hash += piece.is_string() ? hash_of_string(piece, item) : hash_of_item(piece, item);
+    }
   }
   return line.more ? std::nullopt : std::exchange(current_, std::nullopt);
 }

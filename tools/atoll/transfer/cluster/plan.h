@@ -12,11 +12,8 @@
 
 namespace atolldb::tools::backup {
 
-// Continues the hash `of_name` with the item's values. Siblings that have expired by `now_ms` are left out.
-uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t now_ms);
-// Returns what is left of a plain string whose winning value has expired while a sibling lives on. Returns
-// nothing for any other piece, and for a sum, because a backup does not say which increments expire with it.
-std::optional<crdt::Piece> without_expired_winner(const crdt::Piece& piece, uint64_t now_ms);
+// Continues the hash `before` with one of the item's values and its expiry times.
+uint64_t hash_of_value(const crdt::Piece& piece, const crdt::PieceItem& item, size_t index, uint64_t before);
 
 class Plan {
  public:
@@ -50,19 +47,18 @@ class Plan {
     bool has_counter = false;
     bool expires = false;  // Once the cluster's key has been added, this speaks of that key.
     State state = State::missing;
-    bool is_string = false;
   };
 
-  // Returns the content of a key at its last line, unless the key has only hidden and lost values.
+  // Returns the content of a key at its last line, unless the key has nothing to restore.
   std::optional<Content> sum_up(const Line& line);
-  void add_shown(const crdt::Piece& piece);
-  void add_sibling(BytesView value, uint64_t until_ms);
+  uint64_t hash_of_string(const crdt::Piece& piece, const crdt::PieceItem& item);
+  uint64_t hash_of_item(const crdt::Piece& piece, const crdt::PieceItem& item);
   void finish_backup();
 
   const uint64_t now_ms_;
   const bool keeps_extra_keys_;
   std::optional<Content> current_;
-  uint64_t index_ = 0;  // The index of the current list's next item, or of the current string's next sibling.
+  uint64_t index_ = 0;  // The index of the current list's next item, or of the current string's latest value.
   KeyTable<Content> backup_;
   bool is_sorted_ = false;
   Spool extra_keys_;

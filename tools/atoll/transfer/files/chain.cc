@@ -18,7 +18,7 @@ class ExpiryFilter {
     const bool more = line.more;
     if (!has_expired(line.piece, time_ms_)) {
       std::erase_if(line.piece.items,
-                    [this](const crdt::PieceItem& item) { return is_past(item.until_ms, time_ms_); });
+                    [&](const crdt::PieceItem& item) { return has_expired(line.piece, item, time_ms_); });
       if (Status released = release(true); !released) return released;
       held_ = std::move(line);
     }

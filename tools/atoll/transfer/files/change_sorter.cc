@@ -22,16 +22,28 @@ size_t held_bytes_of(const Line& line) {
 Status ChangeSorter::add(Line&& line) {
   held_bytes_ += held_bytes_of(line);
   ItemChanges items;
+  std::optional<crdt::Piece> hidden;
+  if (!line.is_shown()) {
+    if (!line.is_restorable() || !line.patch) return ok();
+    hidden = line.piece;
+    line.piece.items.clear();
+  }
   move_items(line, items);
   const auto [entry, is_new] = held_.try_emplace({line.piece.hash, line.piece.key});
   HeldKey& key = entry->second;
   if (is_new) {
     key = {std::move(line), std::move(items)};
   } else if (advance_head(key.head, line)) {
+    std::erase_if(key.hidden, [&](const crdt::Piece& piece) {
+      const std::optional<crdt::RowId> id = item_in_front(key.head, piece);
+      return id && items.contains(*id);
+    });
     for (auto& [id, item] : items) key.items[id] = std::move(item);
   } else {
     key.items = std::move(items);
+    key.hidden.clear();
   }
+  if (hidden) key.hidden.push_back(std::move(*hidden));
   return held_bytes_ < held_bytes_max_ ? ok() : spill();
 }
 
@@ -48,6 +60,8 @@ Status ChangeSorter::drain_held(const LineVisitor& visit) {
     LineCutter cutter(key.head, visit);
     for (auto& [id, item] : key.items)
       if (Status added = cutter.add(id, std::move(item)); !added) return added;
+    for (crdt::Piece& piece : key.hidden)
+      if (Status added = cutter.add_hidden(std::move(piece)); !added) return added;
     if (Status finished = cutter.finish(); !finished) return finished;
   }
   return ok();

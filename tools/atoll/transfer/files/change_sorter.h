@@ -29,6 +29,7 @@ class ChangeSorter {
   struct HeldKey {
     Line head;
     ItemChanges items;
+    std::vector<crdt::Piece> hidden = {};
   };
 
   Status drain_held(const LineVisitor& visit);

@@ -45,9 +45,10 @@ std::string header_line(const Header& header, const std::string& topology) {
   std::string line;
   JsonObject object(line);
   const uint64_t plain_format = header.from_feed ? kFeedFormat : kDumpedFormat;
-  object.number("atoll", header.is_encrypted() ? kEncryptedFormat : plain_format)
-      .text("cluster", header.cluster)
-      .text("cluster_id", header.cluster_id);
+  const uint64_t format = header.is_exact         ? kExactFormat
+                          : header.is_encrypted() ? kEncryptedFormat
+                                                  : plain_format;
+  object.number("atoll", format).text("cluster", header.cluster).text("cluster_id", header.cluster_id);
   object.text("region", header.region).number("began_ms", header.began_ms);
   header.is_full() ? object.null("parent") : object.text("parent", header.parent);
   if (!header.selection.prefix.empty()) object.text("prefix_base64", base64(header.selection.prefix));
@@ -55,8 +56,9 @@ std::string header_line(const Header& header, const std::string& topology) {
   if (header.partitions > 0) object.number("partitions", header.partitions);
   if (!header.cursors.empty()) object.text("cursors", base64(header.cursors));
   add_numbers(object, "lacks", header.lacks);
+  if (format != plain_format) object.number("content_format", plain_format);
   if (header.is_encrypted()) {
-    object.number("content_format", plain_format).text("encrypted_to", header.seal.key_ids);
+    object.text("encrypted_to", header.seal.key_ids);
     object.text("seal", base64(header.seal.boxes)).close();
     return line;
   }
@@ -69,15 +71,16 @@ std::string header_line(const Header& header, const std::string& topology) {
 Result<Header> parse_header(std::string_view line) {
   JsonMembers members(line);
   const uint64_t version = members.number("atoll");
-  if (members.valid() && (version < kDumpedFormat || version > kEncryptedFormat))
+  if (members.valid() && (version < kDumpedFormat || version > kExactFormat))
     return {Errc::version, "found backup format " + std::to_string(version) + ", expected at most format " +
-                               std::to_string(kEncryptedFormat) + "; use a newer `atoll`"};
+                               std::to_string(kExactFormat) + "; use a newer `atoll`"};
   Header header{members.text("cluster"), members.text("cluster_id"), members.text("region"),
                 members.number("began_ms")};
-  if (version == kEncryptedFormat)
+  header.is_exact = version == kExactFormat;
+  if (version == kEncryptedFormat || (header.is_exact && members.has("seal")))
     header.seal = {members.text("encrypted_to"), members.decoded("seal", base64_decoded)};
   header.from_feed =
-      (version == kEncryptedFormat ? members.number("content_format") : version) == kFeedFormat;
+      (version >= kEncryptedFormat ? members.number("content_format") : version) == kFeedFormat;
   if (members.has("users")) header.users = members.decoded("users", base64_decoded);
   if (members.has("topology")) header.topology = members.text("topology");
   header.lacks = members.numbers("lacks");

@@ -15,8 +15,9 @@ struct evp_md_ctx_st;
 
 namespace atolldb::tools::backup {
 
-// A file has the lowest format that can express it, because version 0.4 reads only format 1.
-inline constexpr uint64_t kDumpedFormat = 1, kFeedFormat = 2, kEncryptedFormat = 3;
+// A backup of a cluster with older nodes has the lowest format that can express it, so that the commands of
+// those versions read it.
+inline constexpr uint64_t kDumpedFormat = 1, kFeedFormat = 2, kEncryptedFormat = 3, kExactFormat = 4;
 // A reader refuses a larger zstd window, which bounds its memory for each file of a chain.
 inline constexpr int kWindowLog = 18;
 // The compressed lines of an encrypted backup are cut into messages of this size.
@@ -39,6 +40,7 @@ struct Header {
   ByRegion notifications =
       {};                     // These are the bits of `notify-keyspace-events` in the regions that answered.
   std::string topology = {};  // Only readers set this field.
+  bool is_exact = true;       // The file has format 4.
 
   bool is_full() const { return parent.empty(); }
   bool is_encrypted() const { return !seal.empty(); }

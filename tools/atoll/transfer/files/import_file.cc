@@ -166,6 +166,9 @@ class KeyLines {
     crdt::Piece& piece = line.piece;
     if (line.deleted) return R"(found "deleted", expected content: an import deletes no keys)";
     if (line.patch) return R"(found "patch", expected a whole key; `atoll restore` reads backups)";
+    if (needs_exact_form(piece))
+      return R"(found "expiries" or "own_times", expected a line of an export; `atoll restore` reads backups)";
+    piece.is_bitmap = false;
     if (region::is_own(piece.key)) return "found the key " + key_text(piece.key) + ", but " + region::kWhyOwn;
     if (continues_ && piece.key != key_) return "found another key, expected " + continuation();
     if (!continues_) has_content_ = false;

@@ -19,6 +19,7 @@ void append_hash(std::string& out, uint64_t hash) {
 }
 
 const char* content_name(Piece::Kind kind) {
+  if (kind == Piece::Kind::string) return "value";
   if (kind == Piece::Kind::set) return "members";
   if (kind == Piece::Kind::map) return "fields";
   if (kind == Piece::Kind::stream) return "stream";
@@ -47,6 +48,18 @@ void put_content(JsonObject& object, const Piece& piece, LineForm form) {
   });
 }
 
+void put_exact_names(JsonObject& object, const Line& line) {
+  std::string times;
+  for (size_t i = 0; i < line.piece.items.size(); ++i)
+    for (const crdt::PieceExpiry& one : line.piece.items[i].expiries)
+      times += (times.empty() ? "[[" : ",[") + std::to_string(i) + ',' + std::to_string(one.key_ms) + ',' +
+               std::to_string(one.field_ms) + ']';
+  if (!times.empty()) object.open("expiries").append(times) += ']';
+  if (line.piece.has_own_times) object.flag("own_times", true);
+  if (line.piece.is_bitmap) object.flag("bitmap", true);
+  if (line.patch && line.is_uniform) object.flag("uniform", true);
+}
+
 }  // namespace
 
 void append_line(std::string& out, const Line& line, LineForm form) {
@@ -60,6 +73,7 @@ void append_line(std::string& out, const Line& line, LineForm form) {
   if (!line.is_shown()) object.text("state", piece.state == Piece::State::hidden ? "hidden" : "lost");
   put_content(object, piece, form);
   if (piece.until_ms != 0) object.number("expires_ms", piece.until_ms);
+  if (form == LineForm::backup) put_exact_names(object, line);
   if (line.more) object.flag("more", true);
   object.close();
 }

@@ -16,7 +16,7 @@ using region::append_json_bytes;
 using region::JsonObject;
 
 // An export leaves out the hash, the contexts and the positions of a list's items, which only mean something
-// in the cluster that made them.
+// in the cluster that made them. It also leaves out the names of format 4.
 enum class LineForm : uint8_t { backup, exported };
 
 // Appends the line without a line feed.

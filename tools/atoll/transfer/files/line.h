@@ -23,7 +23,7 @@ namespace atolldb::tools::backup {
 inline constexpr size_t kLineBytesMax = 64u << 20;
 
 // Marks a line that changes only some items of a collection. The line's piece has the collection's type and
-// expiry time, and the new content of those items.
+// expiry time, and the new content of those items. A patch with a hidden piece only adds that piece.
 struct Patch {
   uint64_t read_ms = 0;  // The coordinator has read the change at this time, by its own clock.
   std::vector<crdt::RowId> removed;
@@ -35,22 +35,24 @@ struct Line {
   bool deleted = false;             // Only increments have such lines, and their pieces have no items.
   uint64_t number = 0, offset = 0;  // The line's number and position in an imported file.
   std::optional<Patch> patch = {};  // Only lines from the change feed can be patches.
+  bool is_uniform = false;  // After this patch, all items expire with the key, and a string has no siblings.
 
   bool is_shown() const { return piece.state == crdt::Piece::State::shown; }
+  bool is_restorable() const { return piece.is_restorable(); }
 };
 
 inline bool is_past(uint64_t until_ms, uint64_t now_ms) { return until_ms != 0 && until_ms <= now_ms; }
 
-// Returns whether every value of the piece has expired.
+// These return whether every value of the item or piece has expired.
+inline bool has_expired(const crdt::Piece& piece, const crdt::PieceItem& item, uint64_t now_ms) {
+  for (size_t i = 0; i < item.value_count(); ++i)
+    if (expiry_of(piece, item, i).end_ms() > now_ms) return false;
+  return true;
+}
 inline bool has_expired(const crdt::Piece& piece, uint64_t now_ms) {
-  if (!is_past(piece.until_ms, now_ms))
-    return !piece.items.empty() && std::ranges::all_of(piece.items, [now_ms](const crdt::PieceItem& item) {
-      return is_past(item.until_ms, now_ms);
-    });
-  if (piece.kind != crdt::Piece::Kind::string) return true;
-  const std::vector<crdt::PieceValue>& values = piece.items.front().values;
-  return std::all_of(values.begin() + 1, values.end(),
-                     [now_ms](const crdt::PieceValue& sibling) { return is_past(sibling.until_ms, now_ms); });
+  if (piece.items.empty()) return is_past(piece.until_ms, now_ms);
+  return std::ranges::all_of(piece.items,
+                             [&](const crdt::PieceItem& item) { return has_expired(piece, item, now_ms); });
 }
 
 // Returns whether the piece is a sibling that its string's line lacks. A hidden sum has no timestamp.
@@ -70,12 +72,12 @@ inline size_t value_bytes(const crdt::PieceItem& item) {
 // An error that the visitor returns ends the walk, and is returned by it.
 using LineVisitor = std::function<Status(Line&&)>;
 
-// Counts the keys that have content, which leaves out keys that have only hidden or lost values.
+// Counts the keys that have content, which leaves out keys that have nothing to restore.
 class KeyCounter {
  public:
   // Returns whether the line is the first line with content of its key.
   bool add(const Line& line) {
-    const bool is_first = line.is_shown() && !has_content_;
+    const bool is_first = line.is_restorable() && !has_content_;
     has_content_ = line.more && (has_content_ || is_first);
     keys_ += is_first ? 1 : 0;
     return is_first;

@@ -45,12 +45,17 @@ enum class Name : uint8_t {
   patch,
   read_ms,
   removed,
+  expiries,
+  own_times,
+  bitmap,
+  uniform,
   base64,
 };
 constexpr auto kNames = std::to_array<std::string_view>(
-    {"key",        "value", "members", "fields", "scores",   "items",   "stream",   "pieces",  "database",
-     "expires_ms", "field", "member",  "score",  "position", "stamp",   "siblings", "context", "more",
-     "state",      "hash",  "deleted", "patch",  "read_ms",  "removed", "base64"});
+    {"key",      "value",      "members", "fields",  "scores",  "items",    "stream",  "pieces",
+     "database", "expires_ms", "field",   "member",  "score",   "position", "stamp",   "siblings",
+     "context",  "more",       "state",   "hash",    "deleted", "patch",    "read_ms", "removed",
+     "expiries", "own_times",  "bitmap",  "uniform", "base64"});
 
 template <typename... Names>
 constexpr uint32_t bits(Names... names) {
@@ -62,6 +67,7 @@ constexpr uint32_t kOfContent = bits(Name::value, Name::members, Name::fields, N
                                      Name::stream, Name::pieces, Name::deleted);
 constexpr uint32_t kOfHead = bits(Name::hash, Name::key, Name::database, Name::deleted, Name::patch);
 constexpr uint32_t kOfPatch = bits(Name::patch, Name::read_ms, Name::removed);
+constexpr uint32_t kOfExactFlags = bits(Name::own_times, Name::bitmap, Name::uniform);
 
 // The arrays and objects of a line. An `entry` is a field of a hash, a member of a sorted set or an item of a
 // list. An `entry_map` is the short form of fields and scores, such as {"name":"Ada"}.
@@ -159,7 +165,7 @@ class LineBuilder {
 
   bool start_array(size_t) {
     if (is_in_records()) return open_node(JsonNode::Type::array);
-    if (is_at(Name::stream) || is_at(Name::pieces)) return enter(Within::stream);
+    if (is_at(Name::stream) || is_at(Name::pieces) || is_at(Name::expiries)) return enter(Within::stream);
     if (is_at(Name::members)) return enter(Within::members);
     if (is_at(Name::fields) || is_at(Name::scores) || is_at(Name::items))
       return enter_entries(Within::entries);
@@ -243,7 +249,7 @@ class LineBuilder {
   }
   // Whether the parser is within the value of this name of the line.
   bool is_in(Name name) const { return depth_ > 1 && levels_[0].name == name; }
-  bool is_in_records() const { return is_in(Name::stream) || is_in(Name::pieces); }
+  bool is_in_records() const { return is_in(Name::stream) || is_in(Name::pieces) || is_in(Name::expiries); }
   Name value_name() const { return is_in(Name::scores) ? Name::score : Name::value; }
   uint32_t names_within(Within within) const {
     if (within == Within::line)
@@ -293,9 +299,34 @@ class LineBuilder {
       nodes_.back().children.push_back(std::move(node));
       return true;
     }
+    if (is_in(Name::expiries)) return take_expiry(node);
     auto record = (is_in(Name::stream) ? parse_stream_record : parse_extent_record)(std::move(node));
     if (record) line_.piece.items.push_back(std::move(*record));
     return record || fail("in " + names_text(bits(levels_[0].name)) + ": " + record.error().message);
+  }
+  bool take_expiry(const JsonNode& node) {
+    std::array<uint64_t, 3> numbers{};
+    bool is_valid = node.type == JsonNode::Type::array && node.children.size() == numbers.size();
+    for (size_t i = 0; is_valid && i < numbers.size(); ++i) {
+      numbers[i] = whole_number(node.children[i].text).value_or(UINT64_MAX);
+      is_valid = numbers[i] <= region::kExpiryMsMax;
+    }
+    expiries_.emplace_back(numbers[0], crdt::PieceExpiry{numbers[1], numbers[2]});
+    return is_valid || fail(R"(found another value in "expiries", expected an item's index and two times)");
+  }
+  bool give_expiries() {
+    std::vector<crdt::PieceItem>& items = line_.piece.items;
+    for (const auto& [index, expiry] : expiries_) {
+      if (index >= items.size())
+        return fail("found the index " + std::to_string(index) + R"( in "expiries", expected one below )" +
+                    std::to_string(items.size()));
+      items[index].expiries.push_back(expiry);
+    }
+    return std::ranges::all_of(expiries_,
+                               [&](const auto& one) {
+                                 return items[one.first].expiries.size() >= items[one.first].value_count();
+                               }) ||
+           fail(R"(found too few "expiries" for an item, expected one for each of its values)");
   }
   bool take_node(const Scalar& scalar) {
     const auto other = scalar.type == Scalar::Type::null ? JsonNode::Type::null : JsonNode::Type::flag;
@@ -348,6 +379,8 @@ class LineBuilder {
       out = parsed.value_or(0);
       return parsed.has_value();
     };
+    if ((bits(top().name) & kOfExactFlags) != 0)
+      return scalar.type == Scalar::Type::flag && scalar.text == "true";
     switch (top().name) {
       case Name::database: {
         uint64_t database = 0;
@@ -396,7 +429,7 @@ class LineBuilder {
     const auto name = static_cast<Name>(std::ranges::find(kNames, content) - kNames.begin());
     static_assert(static_cast<Piece::Kind>(Name::members) == Piece::Kind::set &&
                   static_cast<Piece::Kind>(Name::pieces) == Piece::Kind::extents);
-    if (name < Name::members || name > Name::pieces) return false;
+    if (name < Name::value || name > Name::pieces) return false;
     line_.patch = Patch();
     line_.piece.kind = static_cast<Piece::Kind>(name);
     return true;
@@ -421,15 +454,20 @@ class LineBuilder {
           R"(, expected exactly one of "value", "members", "fields", "scores", "items", "stream" and "pieces")");
     if (content != bits(Name::value) && (level.given & kOfString) != 0)
       return fail("found " + names_text(level.given & kOfString) + R"( without "value", expected both)");
+    piece.has_own_times = (level.given & bits(Name::own_times)) != 0;
+    piece.is_bitmap = (level.given & bits(Name::bitmap)) != 0;
+    line_.is_uniform = (level.given & bits(Name::uniform)) != 0;
+    if (line_.patch && content == bits(Name::value) && (line_.is_shown() || !require(level, Name::value)))
+      return fail("found a patch of a string, expected the whole string");
     if (content == bits(Name::value)) piece.items.push_back(std::move(string_));
     if (content == bits(Name::members)) piece.kind = Piece::Kind::set;
     if (content == bits(Name::stream)) piece.kind = Piece::Kind::stream;
     if (content == bits(Name::pieces)) piece.kind = Piece::Kind::extents;
     if (content == bits(form_->content)) piece.kind = form_->kind;
-    if (piece.items.empty() && !line_.deleted && !line_.patch)
+    if (piece.items.empty() && !line_.deleted && !(line_.patch && line_.is_shown()))
       return fail("found empty " + names_text(content) +
                   ", expected at least one: an empty key cannot exist");
-    return fits("a key", piece.key.size(), kKeyBytesMax) &&
+    return give_expiries() && fits("a key", piece.key.size(), kKeyBytesMax) &&
            std::ranges::all_of(piece.items, [this](const crdt::PieceItem& one) { return fits(one); });
   }
 
@@ -457,7 +495,8 @@ class LineBuilder {
     }
     if (depth_ == 1 && text == "atoll")
       return fail("found the header of a backup, expected a key; `atoll restore` reads backups");
-    const uint32_t internal = bits(Name::context, Name::position, Name::hash, Name::deleted) | kOfPatch;
+    const uint32_t internal = bits(Name::context, Name::position, Name::hash, Name::deleted, Name::expiries) |
+                              kOfPatch | kOfExactFlags;
     return fail("found the name " + in_quotes(text) + ", expected one of " +
                 names_text(names_within(top().within) & ~internal));
   }
@@ -481,6 +520,7 @@ class LineBuilder {
     if ((bits(top().name) & kOfPatch) != 0) return "a patch as `atoll backup` writes it";
     if (is_at(Name::state)) return R"("hidden" or "lost")";
     if (is_at(Name::fields) || is_at(Name::scores)) return "an object or an array";
+    if ((bits(top().name) & kOfExactFlags) != 0) return "true";
     return is_at(Name::more) || is_at(Name::deleted) ? "true" : "an array";
   }
 
@@ -507,6 +547,7 @@ class LineBuilder {
   Bytes decoded_;
   std::vector<JsonNode> nodes_;  // the open arrays and objects of a stream's record
   std::string node_name_;
+  std::vector<std::pair<uint64_t, crdt::PieceExpiry>> expiries_;  // Each has the index of its item.
   std::string mistake_;
 };
 

@@ -20,18 +20,23 @@ struct RowOrder {
 
 inline size_t item_bytes(const crdt::PieceItem& item) {
   return item.name.size() + item.context.size() + value_bytes(item) +
-         item.values.size() * sizeof(crdt::PieceValue);
+         item.values.size() * sizeof(crdt::PieceValue) + item.expiries.size() * sizeof(crdt::PieceExpiry);
 }
 
 // The items of lines by their row ids. A removed item has no content.
 using ItemChanges = std::map<crdt::RowId, std::optional<crdt::PieceItem>, RowOrder>;
 
-// Moves the line's items and removals into `items`. The rest of the line is its *head*.
+// Moves the line's items and removals into `items`. The rest of the line is its *head*. A head that is not
+// shown stands for patches that have only added hidden pieces.
 void move_items(Line& line, ItemChanges& items);
 
 // Makes `head` the head of the key after a later change, of which `later` is the head. Returns whether the
 // earlier items survive, which they do not if the key was replaced, had another type or had expired.
 bool advance_head(Line& head, const Line& later);
+
+// Returns the item's row id if the hidden piece may be a sibling of one of the shown items of `head`. A patch
+// of that item replaces the sibling.
+std::optional<crdt::RowId> item_in_front(const Line& head, const crdt::Piece& hidden);
 
 // Cuts the items of one key into lines of the size that a dump yields.
 class LineCutter {
@@ -39,10 +44,14 @@ class LineCutter {
   LineCutter(const Line& head, const LineVisitor& visit) : head_(head), line_(head), visit_(visit) {}
 
   Status add(const crdt::RowId& id, std::optional<crdt::PieceItem>&& item);
+  // The hidden pieces follow all items.
+  Status add_hidden(crdt::Piece&& piece);
   // Visits the last line, which is a deletion if the key is neither a patch nor has any item.
   Status finish();
 
  private:
+  Status release(Line&& next);
+
   const Line& head_;
   Line line_;
   const LineVisitor& visit_;

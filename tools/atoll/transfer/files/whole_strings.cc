@@ -12,6 +12,44 @@ namespace {
 
 constexpr uint64_t kLongAgoMs = 1;
 
+void copy_extents(const crdt::Piece& piece, Bytes& value) {
+  for (const crdt::PieceItem& item : piece.items) {
+    if (crdt::is_length_item(item)) continue;
+    const uint64_t offset = crdt::offset_of_slot(crdt::slot_of_item(item));
+    if (offset < value.size()) crdt::plane_in(item).bytes().copy(&value[offset], value.size() - offset);
+  }
+}
+
+// Turns each hidden string in pieces that fits into one value into a hidden plain string.
+class HiddenStringJoiner {
+ public:
+  explicit HiddenStringJoiner(LineVisitor visit) : visit_(std::move(visit)) {}
+
+  Status operator()(Line&& line) {
+    const crdt::Piece& piece = line.piece;
+    const bool is_part = !line.is_shown() && piece.kind == crdt::Piece::Kind::extents;
+    const bool begins = is_part && crdt::is_length_item(piece.items.front());
+    if (begins || !is_part)
+      if (Status released = release(true); !released) return released;
+    if (begins && crdt::length_in(piece.items.front()) <= crdt::kValueBytesMax) {
+      whole_ = {.key = piece.key, .hash = piece.hash, .state = piece.state, .until_ms = piece.until_ms};
+      whole_.items.emplace_back().values.push_back(
+          {Bytes(crdt::length_in(piece.items.front()), '\0'), piece.items.front().values.front().stamp});
+    }
+    if (whole_.items.empty()) return visit_(std::move(line));
+    copy_extents(piece, whole_.items.front().values.front().value);
+    return line.more ? ok() : release(false);
+  }
+
+ private:
+  Status release(bool more) {
+    return whole_.items.empty() ? ok() : visit_({std::exchange(whole_, {}), more});
+  }
+
+  LineVisitor visit_;
+  crdt::Piece whole_;
+};
+
 class WholeStringJoiner {
  public:
   WholeStringJoiner(LineVisitor visit, size_t bytes_max, uint64_t now_ms, bool needs_siblings)
@@ -22,6 +60,10 @@ class WholeStringJoiner {
     if (line.is_shown() && line.piece.kind == crdt::Piece::Kind::extents &&
         (!held_.empty() || try_begin(line.piece))) {
       if (held_.empty() || !is_expired_) held_.push_back(std::move(line));
+    } else if (held_.empty() && !needs_siblings_ && more && line.is_shown() &&
+               line.piece.kind == crdt::Piece::Kind::string) {
+      bytes_ = value_bytes(line.piece.items.front());
+      held_.push_back(std::move(line));
     } else if (held_.empty()) {
       return visit_(std::move(line));
     } else if (!try_add_sibling(line.piece)) {
@@ -56,11 +98,13 @@ class WholeStringJoiner {
 
   // Returns false if the piece stays hidden.
   bool try_add_sibling(crdt::Piece& piece) {
-    if (!is_hidden_sibling(piece)) return false;
+    if (!is_hidden_sibling(piece) || (needs_siblings_ && piece.has_own_times)) return false;
     if (is_past(piece.until_ms, now_ms_)) return true;
     if (needs_siblings_ && siblings_.empty() && is_large_and_sparse()) return false;
     crdt::PieceValue& sibling = piece.items.front().values.front();
-    if (siblings_.size() == crdt::kSiblingsMax || bytes_ + sibling.value.size() > bytes_max_) return false;
+    if (held_.front().piece.items.front().values.size() + siblings_.size() > crdt::kSiblingsMax ||
+        bytes_ + sibling.value.size() > bytes_max_)
+      return false;
     bytes_ += sibling.value.size();
     siblings_.push_back({std::move(sibling.value), sibling.stamp, piece.until_ms});
     return true;
@@ -75,15 +119,15 @@ class WholeStringJoiner {
     return ok();
   }
 
-  crdt::Piece join(const std::vector<Line>& lines) {
-    const crdt::Piece& first = lines.front().piece;
+  crdt::Piece join(std::vector<Line>& lines) {
+    crdt::Piece& first = lines.front().piece;
+    if (first.kind == crdt::Piece::Kind::string) {
+      for (crdt::PieceValue& sibling : std::exchange(siblings_, {}))
+        first.items.front().values.push_back(std::move(sibling));
+      return std::move(first);
+    }
     Bytes value(crdt::length_in(first.items.front()), '\0');
-    for (const Line& line : lines)
-      for (const crdt::PieceItem& item : line.piece.items) {
-        if (crdt::is_length_item(item)) continue;
-        const uint64_t offset = crdt::offset_of_slot(crdt::slot_of_item(item));
-        if (offset < value.size()) crdt::plane_in(item).bytes().copy(&value[offset], value.size() - offset);
-      }
+    for (const Line& line : lines) copy_extents(line.piece, value);
     crdt::Piece whole{.key = first.key, .hash = first.hash, .until_ms = first.until_ms};
     std::vector<crdt::PieceValue>& values = whole.items.emplace_back().values;
     values = std::exchange(siblings_, {});
@@ -105,7 +149,7 @@ class WholeStringJoiner {
 }  // namespace
 
 LineVisitor join_strings(LineVisitor visit) {
-  return WholeStringJoiner(std::move(visit), crdt::kSiblingsBytesMax, 0, false);
+  return HiddenStringJoiner(WholeStringJoiner(std::move(visit), crdt::kSiblingsBytesMax, 0, false));
 }
 
 LineVisitor join_strings_with_siblings(LineVisitor visit, size_t bytes_max, uint64_t now_ms) {

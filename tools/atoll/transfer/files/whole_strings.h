@@ -15,10 +15,10 @@ namespace atolldb::tools::backup {
 
 // Joins each string that fits into one value.
 LineVisitor join_strings(LineVisitor visit);
-// Joins only the strings that have siblings, which a put-back can write only beside a plain string. A string
-// and its siblings may have `bytes_max` together. Further siblings stay hidden, and so do those of a large
-// sparse string. Values that have expired by `now_ms` are dropped, so that time must not be ahead of the
-// cluster.
+// Joins only the strings whose siblings are from a format before 4, and need a plain string in front. A
+// string and its siblings may have `bytes_max` together. Further siblings stay hidden, and so do those of a
+// large sparse string. Values that have expired by `now_ms` are dropped, so that time must not be ahead of
+// the cluster.
 LineVisitor join_strings_with_siblings(LineVisitor visit, size_t bytes_max, uint64_t now_ms);
 
 }  // namespace atolldb::tools::backup
