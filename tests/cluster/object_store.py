@@ -1,5 +1,6 @@
 """A real SeaweedFS, and a relay that spoils chosen requests to it. Both run only where loopback is the only network."""
 
+import contextlib
 import http.client
 import http.server
 import json
@@ -8,13 +9,11 @@ import shutil
 import socket
 import subprocess
 import sys
-import tempfile
 import threading
 from pathlib import Path
 from typing import Callable, Optional
 
 from cluster import SKIPPED, wait_until
-from ports import free_ports
 
 WEED = os.environ.get("ATOLL_WEED") or str(Path(__file__).resolve().parents[2] / "build-seaweedfs/bin/weed")
 KEY_ID, SECRET = "test-key", "test/secret+of-the-store"
@@ -44,8 +43,12 @@ class ObjectStore:
 
     def create(self) -> None:
         assert is_isolated(), "SeaweedFS must not reach any network"
-        self.root, self.ports = Path(tempfile.mkdtemp(prefix="atoll-store-")), free_ports()
-        self.port: int = self.ports.base
+        # SeaweedFS names sockets in /tmp after its ports, so the stores of all namespaces need different ports.
+        for port in range(2000, 10000, 10):
+            self.port, self.root = port, Path(f"/tmp/atoll-store-{port}")
+            with contextlib.suppress(FileExistsError):
+                self.root.mkdir(0o700)
+                break
         self.variables = {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.port}", "AWS_ACCESS_KEY_ID": KEY_ID,
                           "AWS_SECRET_ACCESS_KEY": SECRET}
         self.process: Optional[subprocess.Popen] = None
@@ -60,7 +63,7 @@ class ObjectStore:
                 [WEED, "-logtostderr", "server", "-dir=.", "-ip=127.0.0.1", "-master.telemetry=false",
                  "-master.peers=none", "-master.volumeSizeLimitMB=1000", "-volume.max=50", "-volume.minFreeSpace=0",
                  "-filer.localSocket=filer.sock", "-s3", "-s3.config=users.json", "-s3.port.iceberg=0",
-                 "-s3.localSocket=s3.sock",
+                 "-s3.localSocket=s3.sock", "-master.electionTimeout=500ms",
                  *(f"{name}={self.port + i}" for i, name in enumerate(ports)), *options],
                 cwd=self.root, env={"HOME": str(self.root)}, stdout=log, stderr=log)
         wait_until("the store listens", self.listens)
@@ -78,7 +81,8 @@ class ObjectStore:
 
     def close(self) -> None:
         self.kill()
-        self.ports.close()
+        for path in Path("/tmp").glob(f"seaweedfs-*-{self.port // 10}?.sock"):
+            path.unlink()
         shutil.rmtree(self.root)
 
     def rclone(self, *words: object) -> str:

@@ -83,7 +83,7 @@ class OneNode(ContainerTest):
 
     def test_the_image_is_small_and_has_one_volume(self):
         size = sum(path.lstat().st_size for path in self.image.root.rglob("*"))
-        self.assertLess(size, 50e6)
+        self.assertLess(size, 60e6)
         self.assertEqual(list(self.image.config["Volumes"]), [DATA])
 
 

@@ -17,7 +17,6 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
-from unittest import mock
 
 ATOLL = os.path.abspath(sys.argv.pop())
 GOLDEN = Path(__file__).resolve().with_name("golden")
@@ -54,7 +53,8 @@ class Files(unittest.TestCase):
 
     def atoll(self, *words, status=0, feed=b""):
         done = subprocess.run([ATOLL, *words], cwd=self.dir, input=feed, capture_output=True, timeout=120,
-                              env={"ATOLL_TOPOLOGY": "no-cluster.toml"})
+                              env={"ATOLL_TOPOLOGY": "no-cluster.toml", "AWS_ENDPOINT_URL": "http://127.0.0.1:1",
+                                   "AWS_ACCESS_KEY_ID": "none", "AWS_SECRET_ACCESS_KEY": "none"})
         self.assertEqual(done.returncode, status, (words, done.stderr))
         return (done.stderr if status else done.stdout).decode()
 
@@ -239,8 +239,6 @@ class Files(unittest.TestCase):
         paths[0].unlink()
         self.atoll("backup", "verify", "p")
 
-    @mock.patch.dict(os.environ, AWS_ENDPOINT_URL_S3="http://127.0.0.1:1", AWS_ACCESS_KEY_ID="none",
-                     AWS_SECRET_ACCESS_KEY="none")
     def test_a_remote_place_is_not_taken_for_a_local_path(self):
         before = sorted(self.dir.iterdir())
         for place in ("sftp://me:hunter2@127.0.0.1:1/b", "S3://b/f", "s3:/b/f", "s3:b", "me@127.0.0.1:b",
