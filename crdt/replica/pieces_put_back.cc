@@ -101,10 +101,10 @@ Result<std::vector<WantedItem>> wanted_items(PutBack& put, const Dot& dot, Hlc n
     if (values->empty()) continue;
     const RowName row = type.row_of(item->name);
     out.push_back({row, std::move(item->name), std::move(*values), may_go_beneath});
+    out.back().siblings_have_totals = item->expiries.size() > item->value_count();
     if (item->context.empty() || !may_go_beneath) continue;
     auto totals = unexpired_totals(*item, put.piece.key, now);
     if (!totals) return totals.error();
-    out.back().siblings_have_totals = !item->expiries.empty();
     if (!canary("put_back_without_baselines")) out.back().totals = std::move(*totals);
   }
   if (out.size() > 1) std::ranges::stable_sort(out, {}, &WantedItem::row);

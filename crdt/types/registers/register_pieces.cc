@@ -65,7 +65,9 @@ bool has_later_sum(const WantedItem& wanted) {
          });
 }
 
+// Without a trusted context, the evidence is that the increments already yield as many values as were saved.
 bool counts_saved_increments(const Row& held, const DotSet& clock, const WantedItem& wanted) {
+  if (!wanted.may_go_beneath) return register_values(Row(held), {}).values.size() >= wanted.values.size();
   const Overlap overlap = overlap_of(held, wanted.totals, clock);
   return overlap.kind != Overlap::Kind::measured || !overlap.sum.is_zero();
 }
