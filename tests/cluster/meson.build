@@ -366,6 +366,10 @@ foreach name : ['selections', 'two_clusters']
 endforeach
 test('cluster restore into a rebuilt cluster', python, args: [files('restore_test.py'), 'Rebuilt'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
+test('cluster exact backup', python, args: [files('exact_backup_test.py')],
+  env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster exact backup, full size', python, args: [files('exact_backup_test.py')],
+  env: backup_environment + {'ATOLL_CLUSTER_LONG': '1'}, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 3600)
 foreach name, suite : {'Chains': 'cluster', 'Continuous': 'long'}
   test('cluster encrypted backup ' + name, python, args: [files('encrypted_backup_test.py'), name],
     env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 300)

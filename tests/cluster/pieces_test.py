@@ -179,7 +179,7 @@ class Pieces(BackupTest):
         eu, us = self.start("eu,us")
         self.cluster.cut("eu", "us")
         pipeline(us, [["SET", "a", "loser", "PXAT", YEAR_2200_MS], ["APPEND", "b", "y" * 5000], ["SET", "c", 5],
-                      ["INCR", "c"], ["INCR", "d"], ["SADD", "e", "member"]])
+                      ["SADD", "e", "member"]])
         for _ in range(20):
             pipeline(eu, [["SETRANGE", key, 0, "x" * 6000] for key in "abcde"])
         self.cluster.heal()
@@ -200,7 +200,7 @@ class Pieces(BackupTest):
         self.assertEqual(restore()["read_back"]["equal"], 5)
         self.assertEqual(shown_lines(), saved)
 
-    def test_a_restore_keeps_pieces_if_siblings_are_expired_unsaved_or_beside_a_sparse_string(self):
+    def test_a_restore_keeps_pieces_beside_siblings_from_dumps_and_from_the_feed(self):
         eu, us = self.start("eu,us")
         folder = self.path("backup")
 
@@ -217,15 +217,15 @@ class Pieces(BackupTest):
         conflict("expired", 0, "PX", 5000)
         conflict("expired plain", None, "PX", 5000)
         self.tool("backup", "--to", folder)
-        conflict("unsaved", 0)
+        conflict("fed", 0)
         self.assertIn(b"change feed", self.tool("backup", "--to", folder))
         wait_until("the sibling expires", lambda: b'"siblings"' not in self.tool("export", "--prefix", "expired"))
         report = json.loads(self.tool("restore", folder, "--replace", "--yes", "--json"))
-        self.assertEqual((report["equal"], report["written"], report["hidden"]), (3, 1, 1))
-        self.assertNotIn(b'"siblings"', self.tool("export", "--prefix", "unsaved"))
+        self.assertEqual((report["equal"], report["written"], report["hidden"]), (4, 0, 0))
         eu.call("FLUSHALL")
         self.assertEqual(json.loads(self.tool("restore", folder, "--yes", "--json"))["read_back"]["equal"], 4)
         self.assertEqual(self.tool("export", "--pieces").count(b'"length"'), 3)
+        self.assertEqual(self.tool("export").count(b'"loser"'), 2)
 
     def test_a_restore_compares_and_writes_what_outlives_the_ttls_of_a_conflict(self):
         eu, us = self.start("eu,us")
@@ -251,7 +251,7 @@ class Pieces(BackupTest):
         if time.time() * 1000 >= soon:
             self.skipTest("the machine is so busy that the TTLs have elapsed before the backup")
         eu.call("DEL", "joined")
-        restore("after", "--prefix", "joined")  # The string comes back as a plain string, with its sibling.
+        restore("after", "--prefix", "joined")
 
         self.assertEqual(restore("before", "--replace")["written"], 2)
         self.assertEqual(self.tool("export", "--pieces", "--prefix", "late").count(b'"hidden"'), 0)
@@ -262,8 +262,9 @@ class Pieces(BackupTest):
             eu.call("DEL", key)
             self.assertEqual(restore("after", "--prefix", key)["read_back"]["equal"], 1, key)
             self.assertEqual(eu.call("GET", key), b"x" * 6000 if key == "joined" else b"loser")
-        warnings = self.atoll(self.cluster, "restore", self.path("after"), "--dry-run")[1]
-        self.assertRegex(warnings, 'found 2 conflicts in hash fields or counters .* first in the key "(hash|sum)"')
+        eu.call("FLUSHALL")
+        restore("after")
+        self.assertEqual(pipeline(eu, [["GET", "sum"], ["HGET", "hash", "f"]]), [b"loser"] * 2)
 
     def test_an_exported_string_has_its_siblings_and_its_latest_timestamp(self):
         eu, us = self.start("eu,us")

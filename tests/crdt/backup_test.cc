@@ -185,6 +185,39 @@ TEST_CASE("put-back: a new collection gets the piece's expiry time, and an exist
   put_back(used, string_piece("v"), Put::differs);
 }
 
+TEST_CASE("put-back: a total continues a life whose TTL was extended, the copy reads like the original") {
+  const Counted counter{GENERATE(false, true)};
+  Site eu(1), us(2), fresh(3);
+  us.take(counter.add(eu, 7));
+  us.take(eu.expire("k", 20));
+  const Mutation extension = us.expire("k", kLaterMs);
+  eu.replica.set_time(30);
+  const Dot dot = eu.dot();
+  eu.dated(counter.in_field ? maps::add(eu.replica, "k", "f", 100, dot, eu.hlc())
+                            : counters::add(eu.replica, "k", 100, dot, eu.hlc()),
+           kNever);
+  eu.take(extension);
+  const Piece backup = dump_key(eu.replica, "k", {}, DumpForm::exact)->pieces.at(0);
+  while (fresh.run(try_put_back(fresh, backup)).delta) {
+  }
+  for (const uint64_t time_ms : {kRestoreMs, kLaterMs}) {
+    for (Site* site : {&eu, &fresh}) site->replica.set_time(time_ms);
+    CHECK(counter.get(fresh) == counter.get(eu));
+  }
+}
+
+TEST_CASE("put-back: increments had different TTLs, an intact counter stays after an extension") {
+  Site eu(1), us(2);
+  const Dot dot = us.dot();
+  eu.add("k", 100);
+  eu.take(us.dated(counters::add(us.replica, "k", 7, dot, us.hlc()), GENERATE(kBackupMs + 1, kLaterMs + 0)));
+  const Piece backup = dump_key(eu.replica, "k", {}, DumpForm::exact)->pieces.at(0);
+  CHECK(values_in(backup.items.front()) == std::vector<Bytes>{"107", "100"});
+  eu.expire("k", 2 * kLaterMs);
+  put_back(eu, backup, Put::differs);
+  CHECK(eu.get("k") == "107");
+}
+
 TEST_CASE("put-back: `replace` leaves exactly the piece, and writes nothing the second time") {
   const auto fill = [](Site& site, int what) {
     if (what == 0) site.dated(strings::set(site.replica, "k", "text", site.dot(), site.hlc()), kLaterMs);
@@ -220,6 +253,9 @@ TEST_CASE("put-back: a malformed piece is refused with the reason") {
   };
   using Catch::Contains;
   CHECK_THAT(refusal([](Piece& p) { p.state = State::lost; }), Contains("lost values"));
+  CHECK_THAT(refusal([](Piece& p) { p.state = State::hidden; }), Contains("without their expiry times"));
+  CHECK_THAT(refusal([](Piece& p) { p.items[0].values.resize(2), p.items[0].expiries.resize(1); }),
+             Contains("1 expiry times"));
   CHECK_THAT(refusal([](Piece& p) { p.items.clear(); }), Contains("found 0 items"));
   CHECK_THAT(refusal([](Piece& p) { p.items[0].values.clear(); }), Contains("needs a value"));
   CHECK_THAT(refusal([](Piece& p) { p.kind = Kind::set; }), Contains("takes no value"));

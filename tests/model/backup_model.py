@@ -33,13 +33,14 @@ class Register(NamedTuple):
     """A string or field: first what a read returns, then the losing siblings."""
 
     values: tuple[Value, ...]
-    totals: dict[Any, Any]  # the context: the running totals that the first value includes
+    totals: dict[Any, Any]  # the context: the running totals that the numbers include
 
 
 class Piece(NamedTuple):
     kind: str
     until: int
     items: dict[Any, Optional[Register]]  # a string has the one item None, and a member has no register
+    has_own_times: bool = False
 
 
 class Failure(Exception):
@@ -69,16 +70,28 @@ class Backed(Region):
     def shown(self, name: Any) -> Any:
         return self.read(KEY)[2] if name is None else self.field(self.row(("f", KEY, name)))[1]
 
-    def register(self, name: Any, until: int) -> Register:
-        """Siblings with the same stamp and value count once: two restores have written them."""
+    def register(self, name: Any) -> Register:
+        """Rule 10: at any later time, a read returns the first value that has not expired.  A number therefore has a
+        step for each time at which increments expire before it.  Equal siblings count once: two restores wrote them."""
         siblings, totals = self.cell(name)
-        ranked = sorted(siblings.items(), key=lambda one: (one[1][1], one[0]), reverse=True)
-        unique = {(v[1], v[2]): own(v) if name is None else until for _, v in reversed(ranked)}
-        values = [Value(stamp, value, unique[stamp, value])
-                  for stamp, value in dict.fromkeys((v[1], v[2]) for _, v in ranked)]
-        if not totals or not isinstance(self.shown(name), int):
-            return Register(tuple(values), {})
-        return Register((Value(0, self.shown(name), until), *values[1:]), totals)
+        ranked = [Value(v[1], v[2], own(v)) for _, v in sorted(siblings.items(), key=lambda one: (one[1][1], one[0]))]
+        ends = sorted({own(v) for v in totals.values()})
+        if ends and all(one.until < ends[-1] for one in ranked if isinstance(one.value, int)):
+            ranked.insert(0, Value(1, 0, ends[-1]))
+        values: list[Value] = []
+        for one in reversed(ranked):
+            hidden_until = max((value.until for value in values), default=0)
+            is_sum = isinstance(one.value, int) and not (values and bug("a sibling lacks the increments"))
+            steps = [end for end in ends if is_sum and hidden_until < end < one.until]
+            for end in [*([] if bug("increments expire with the value") else steps), one.until]:
+                added = [self.counted(name, d, v, None) for d, v in totals.items() if is_sum and own(v) >= end]
+                stamp = 0 if added and not values else one.stamp
+                step = Value(stamp, one.value + sum(added) if added else one.value, end)
+                if step not in values:
+                    values.append(step)
+        if bug("siblings expire with the winner"):
+            values = [one._replace(until=values[0].until) for one in values]
+        return Register(tuple(values), totals)
 
     def dump(self, time: int) -> Optional[Piece]:
         view, until = self.at(KEY, time), self.expires(KEY, time)
@@ -88,7 +101,8 @@ class Backed(Region):
         if kind == "set":
             return Piece(kind, until, dict.fromkeys(view.elements(KEY)))
         names = [None] if kind == "string" else view.fields(KEY)
-        return Piece(kind, until, {x: view.register(x, until) for x in names})
+        items = {x: view.register(x) for x in names}
+        return Piece(kind, until, {**items}, any(one.until != until for r in items.values() for one in r.values))
 
     def stamped(self, register: Register, taken: int, time: int) -> list[Value]:
         """Rule 1: values keep their stamps, and a sum gets the time of the backup.  Expired values are left out."""
@@ -107,6 +121,10 @@ class Backed(Region):
         foreign = there - {(one.stamp, one.value) for one in wanted} - remainders
         if not missing or foreign and not bug("a value is written beside a newer one"):
             return None
+        included = sum(self.counted(name, d, v, None) - self.counted(name, d, v, self.named(d, v, totals))
+                       for d, v in held.items())
+        if there and included and not remainders and not bug("sums are written behind their original"):
+            return None
         if missing[0] != wanted[0]:
             return None if bug("only the winner comes back") else missing[0]
         if not held:
@@ -115,8 +133,6 @@ class Backed(Region):
             return None
         if bug("a counter that was incremented again is left alone"):
             return None
-        included = sum(self.counted(name, d, v, None) - self.counted(name, d, v, self.named(d, v, totals))
-                       for d, v in held.items())
         intact = not siblings and included == wanted[0].value
         if intact and not bug("an intact counter is written"):
             return None
@@ -170,7 +186,7 @@ class Backed(Region):
         view.has_floor = self.has_floor
         kind, present, _ = view.read(KEY)
         wanted = {x: r and self.stamped(r, taken, time) for x, r in piece.items.items()}
-        if not (wanted[None] if piece.kind == "string" else piece.until > time):
+        if not (piece.until > time if piece.kind == "set" else any(wanted.values())):
             return None
         if replace and content(self.dump(time), time) == content(piece, time):
             return None
@@ -182,6 +198,8 @@ class Backed(Region):
             if register is None:
                 if replace or x not in view.elements(KEY):
                     parts["e", KEY, x] = Part({dot: ("e", x)}, view.seen(("e", KEY, x)), None)
+            elif not wanted[x] or (value and piece.has_own_times):  # Here, an update has one deadline.
+                continue
             elif replace:
                 value, rid = wanted[x][0], ("s", KEY) if x is None else ("f", KEY, x)
                 over = parts.get(rid, Part({}, view.seen(rid), None))
@@ -193,11 +211,11 @@ class Backed(Region):
             return None
         # Rule 6: a key that is there keeps its deadline.  A losing sibling of a string has a deadline of its own.
         begins = replace or not present
-        has_own = piece.kind == "string" and (begins or bool(view.cell(None)[0]))
+        has_own = piece.has_own_times or piece.kind == "string" and (begins or bool(view.cell(None)[0]))
         until = value.until if has_own else piece.until if begins else self.expires(KEY, time)
         if bug("the deadline is not restored") or until <= time:
             until = NEVER
-        if begins and piece.kind != "string" and until != NEVER:
+        if begins and not has_own and until != NEVER:
             string = parts.get(("s", KEY), Part({}, NOTHING, None))
             anchor = next((rid for rid, part in parts.items() if rid[0] in "ef" and part.live), None)
             timer = Timer("timer", hlc(time, self.n), until, False, NOTHING, self.clock | {dot}, (anchor, dot),
@@ -227,8 +245,15 @@ def content(piece: Optional[Piece], time: int) -> Any:
         return None
     if piece.kind == "string":
         return [(one.value, one.until) for one in piece.items[None].values if one.until > time] or None
-    items = {x: r and [one.value for one in r.values] for x, r in piece.items.items()}
-    return (piece.kind, piece.until, items) if piece.until > time else None
+    if piece.kind == "set":
+        return (piece.until, piece.items) if piece.until > time else None
+    fields = {x: [(one.value, one.until) for one in r.values if one.until > time] for x, r in piece.items.items()}
+    return {x: values for x, values in fields.items() if values} or None
+
+
+def reads(region: Backed, time: int) -> Any:
+    view = region.at(KEY, time)
+    return {name: view.shown(name) for name in (None, *FIELDS) if any(view.cell(name))}
 
 
 class Story:
@@ -306,7 +331,7 @@ class Story:
             self.note(update)
 
     def restore(self, region: Backed, mode: str = BENEATH) -> None:
-        for _ in range(6):
+        for _ in range(10):
             self.now += 1
             if self.piece is None or self.note(region.put_back(self.piece, self.taken, self.now, mode)) is None:
                 return
@@ -377,7 +402,7 @@ class Story:
                 raise Failure("a counter is not the backup plus the increments that the flush had not seen")
 
     def scribble(self, kinds: list[str]) -> None:
-        for number in range(self.random.randint(1, 6)):
+        for number in range(self.random.randint(1, 7)):
             region, kind = self.random.choice(self.regions), self.random.choice(kinds)
             until = self.random.choice([NEVER, self.now + self.random.randint(15, 80)])
             text, name = self.random.choice(["v%d" % self.now, 100 * self.now]), self.random.choice(FIELDS)
@@ -396,6 +421,7 @@ class Story:
         """Siblings, members, fields and deadlines come back, and newer writes stay in front."""
         self.scribble(self.random.choice([["set", "set", "add"], ["hset", "hadd"], ["sadd"]]) + ["expire"])
         self.back_up()
+        original = self.regions[0].clone()
         self.now += self.random.choice([0, 0, 40])
         ending = self.random.choice(["flush", "flush", "newer", "replace"])
         first, second, third = self.random.sample(self.regions, 3)
@@ -427,6 +453,8 @@ class Story:
         self.heal()
         for _ in range(4):
             self.expect(content(self.piece, self.now), "after a restore")
+            if reads(second, self.now) != reads(original, self.now):
+                raise Failure("a restored key reads otherwise than the original")
             self.now += 20
         return None
 
@@ -438,6 +466,8 @@ MUTATIONS = [
     "a value is written beside a newer one", "the deadline is not restored",
     "expired values are written without a deadline", "a counter beneath a floor counts as intact",
     "a remainder wins over the whole sum", "a deposed coordinator's sum takes effect",
+    "a sibling lacks the increments", "increments expire with the value", "siblings expire with the winner",
+    "sums are written behind their original",
 ]
 
 
