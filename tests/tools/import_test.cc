@@ -155,8 +155,14 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
   SECTION("a job excuses two more keys, of its own family") {
     queue_from(10);
     CHECK(lose("job:", 0, 10) == 0);
-    CHECK(lose("user:", 10, 15) == 5);
+    CHECK(lose("user:", 0, 5) == 5);
     CHECK(lose("job:", 10, 100) == 75);
+  }
+  SECTION("the id of a young job excuses no other key") {
+    jobs.note_removal("job:0", now);
+    queue_from(2);
+    jobs.note_removal("job:1", now);
+    CHECK(lose("user:", 0, 2) == 2);
   }
   SECTION("old evidence excuses nothing") {
     queue_from(50);

@@ -33,20 +33,30 @@ void FinishedJobs::note_items(KeyView key, std::vector<Id> ids, uint64_t now_ms)
 }
 
 void FinishedJobs::note_dequeued(Id id) {
-  periods_.front().dequeued.insert(id);
   for (Period& period : periods_)
-    while (const auto job = period.lost.extract(id)) excuse(job.mapped(), true);
+    if (const auto job = period.lost.extract(id)) return excuse(job.mapped(), true);
+  periods_.front().dequeued.insert(id);
+}
+
+// Many families count from 1, so a departure stands for only one key.
+bool FinishedJobs::match(KeyView key, Family family) {
+  const Id id = id_of(key.bytes());
+  if (periods_.front().dequeued.erase(id) + periods_.back().dequeued.erase(id) > 0) return true;
+  periods_.front().lost[id] = family;
+  return false;
+}
+
+void FinishedJobs::note_removal(KeyView key, uint64_t now_ms) {
+  advance(now_ms);
+  match(key, kUncounted);
 }
 
 void FinishedJobs::note_loss(KeyView key, uint64_t end, uint64_t now_ms) {
   advance(now_ms);
   const KeyView stem(key.bytes().substr(0, key.bytes().rfind(':') + 1), key.database());
   const Family family = KeyHash()(stem) << 1 | (end == kPermanent ? 1 : 0);
-  const Id id = id_of(key.bytes());
-  const bool is_job = periods_.front().dequeued.contains(id) || periods_.back().dequeued.contains(id);
-  if (!is_job) periods_.front().lost.emplace(id, family);
   ++unexcused_[family];
-  excuse(family, is_job);
+  excuse(family, match(key, family));
 }
 
 void FinishedJobs::excuse(Family family, bool has_finished_job) {

@@ -33,17 +33,22 @@ class FinishedJobs {
   void note_items(KeyView key, std::vector<Id> ids, uint64_t now_ms);
   // Takes each key that the ledger has counted as lost, with the end that the key had.
   void note_loss(KeyView key, uint64_t end, uint64_t now_ms);
+  // Takes each young key that goes, because the id of a young job must not excuse an unrelated key.
+  void note_removal(KeyView key, uint64_t now_ms);
 
  private:
   using Family = size_t;  // The lowest bit of this hash is set for keys without a TTL.
+  static constexpr Family kUncounted = 0;
   struct Period {
     std::unordered_set<Id> dequeued;
-    std::unordered_multimap<Id, Family> lost;
+    std::unordered_map<Id, Family> lost;
     std::unordered_map<Family, uint64_t> excuses;
   };
 
   void advance(uint64_t now_ms);
   void note_dequeued(Id id);
+  // Uses up the departure of the key's id and returns true, or else remembers the key.
+  bool match(KeyView key, Family family);
   void excuse(Family family, bool has_finished_job);
 
   LossLedger& ledger_;

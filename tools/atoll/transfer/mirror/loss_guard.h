@@ -77,8 +77,11 @@ class LossGuard {
   Status cover_writes() { return source_.bookmark() == bookmark_ ? claim_.check() : renew_bookmark(); }
   // Takes the ends of a key before and after its copy.
   void note(KeyView key, uint64_t before, uint64_t after, uint64_t now_ms) {
-    if (!allows_all_ && covers(key) && ledger_.note(KeyHash()(key), before, after, now_ms))
+    if (allows_all_ || !covers(key)) return;
+    if (ledger_.note(KeyHash()(key), before, after, now_ms))
       jobs_.note_loss(key, before, now_ms);
+    else if (is_cut_short(before, after, now_ms))
+      jobs_.note_removal(key, now_ms);
   }
   // Takes each key that is read for a copy, even if the target has the same content.
   void note_items(KeyContent& key) {
