@@ -38,7 +38,7 @@ class KeyVersion {
   // Replaces `item` if this version mentions the id.
   Status take(const crdt::RowId& id, std::optional<crdt::PieceItem>& item) {
     if (items_.empty() || *next_id() != id) return ok();
-    if (item) replaced_.push_back(id);
+    if (head_.patch) replaced_.push_back(id);
     item = std::move(items_.extract(items_.begin()).mapped());
     if (Status filled = fill(); !filled) return filled;
     if (items_.empty() || RowOrder()(id, *next_id())) return ok();
@@ -63,7 +63,7 @@ class KeyVersion {
   // A page file can begin within the report of a string. Its base is newer, and has all siblings.
   bool drops_strings_;
   Spool hidden_;
-  std::vector<crdt::RowId> replaced_;  // An earlier version has had these items. They are in row order.
+  std::vector<crdt::RowId> replaced_;  // A patch has named these items. They are in row order.
   Line head_{.deleted = true};
   ItemChanges items_;
   bool more_ = true;
