@@ -178,6 +178,7 @@ class Buckets(EncryptedTest):
 
 
 class Page(recovery_test.PageTest):
+    @long_only
     def test_empty_machines_recover_from_a_store_that_was_killed_twice(self) -> None:
         self.recover("s3://backups/shop")
 

@@ -280,7 +280,7 @@ class Files(unittest.TestCase):
                            (backup(KEY + KEY.replace(b'1","key', b'0","key')), "line 3: the key \"a\" is out of order"),
                            (backup(KEY.replace(b"}", b',"more":true}')), 'has "more"'),
                            (backup(KEY.replace(b"value", b"list")), 'line 2: found the name "list"'),
-                           (backup(header={"atoll": 4}), "format 4"),
+                           (backup(header={"atoll": 5}), "format 5"),
                            (KEY, "is not a backup"),
                            (b"", "is empty")):
             with self.subTest(text):

@@ -14,6 +14,7 @@
 #include "tools/atoll/transfer/backup/saved_users.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/cluster/dump.h"
+#include "tools/atoll/transfer/cluster/load_steps.h"
 #include "tools/atoll/transfer/files/backup_writer.h"
 #include "tools/atoll/transfer/files/inventory.h"
 #include "tools/atoll/transfer/files/json_writer.h"
@@ -48,9 +49,11 @@ Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, 
   BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), parent, arguments.path,
                       std::move(*encryption));
   Meter meter("backing up", arguments.rate);
-  auto token = dump(cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); },
-                    {arguments.page_keys, arguments.path == "-" ? "" : arguments.path,
-                     [&arguments](const std::string& text) { arguments.warn(text); }, true});
+  DumpOptions options{arguments.page_keys, arguments.path == "-" ? "" : arguments.path,
+                      [&arguments](const std::string& text) { arguments.warn(text); }, true};
+  options.exact = true;
+  auto token = dump(
+      cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); }, options);
   if (!token) return token.error();
   return writer.finish(wall_now_ms(), std::move(*token));
 }
@@ -195,6 +198,7 @@ Result<Header> header_with_settings(const Arguments& arguments, const Cluster& c
   ClusterWatch watch(arguments, cluster);
   if (Status looked = watch.look_once(); !looked) return looked.error();
   Header header = header_for(arguments, cluster);
+  header.is_exact = has_exact_backups(cluster, arguments.selection.prefix);
   header.lacks = watch.lacks();
   header.notifications = watch.notifications();
   auto users = users_for_header(arguments, cluster);

@@ -7,7 +7,6 @@
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/transfer/files/backup_writer.h"
 #include "tools/atoll/transfer/files/change_sorter.h"
-#include "tools/atoll/transfer/files/inventory.h"
 #include "tools/atoll/transfer/files/line_parser.h"
 #include "tools/atoll/transfer/files/timeline.h"
 
@@ -226,30 +225,6 @@ Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint
   auto second = replay_time(*folder, time_ms, occurrence, progress, keys);
   if (second) return second;
   return chosen;
-}
-
-Result<std::optional<uint64_t>> find_latest_time(const std::string& path) {
-  const NewestMark recorded = NewestMark::read(path);
-  const auto folder = Folder::read(path);
-  const auto paths = folder ? page_files_in(path) : folder.error();
-  if (!paths) return paths.error();
-  if (Status usable = folder->check(); !usable) return usable.error();
-  const Timeline timeline = latest_timeline(*folder, *paths, Timeline::Reading::heads);
-  const Timeline::Span last = timeline.spans().empty() ? Timeline::Span() : timeline.spans().back();
-  const Result<Envelope>& newest = folder->entries().back().envelope;
-  Status whole = newest ? folder->check_newest() : newest.error();
-  if (whole && (timeline.spans().empty() || last.base + 1 < folder->entries().size()) &&
-      newest->header.began_ms > std::max(last.until_ms, recorded.time_ms) &&
-      (!recorded.file.empty() || timeline.problems().empty()))
-    return std::optional<uint64_t>();
-  if (whole) whole = recorded.check(*folder, timeline);
-  if (whole && recorded.file.empty() && !timeline.problems().empty()) whole = timeline.problems().back();
-  if (whole) return std::optional(last.until_ms);
-  return {whole.error().code,
-          whole.error().message +
-              (timeline.spans().empty()
-                   ? ". To restore a backup without later changes, name its file"
-                   : ". The latest time that remains is --at " + precise_time_of(last.until_ms))};
 }
 
 Result<bool> verify_page_file(const std::string& path, const Keyring& keys) {

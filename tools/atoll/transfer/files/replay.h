@@ -20,10 +20,6 @@ inline constexpr uint32_t kLastOccurrence = UINT32_MAX;
 Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint32_t occurrence,
                                  const ReplayProgress& progress, const Keyring& keys = {});
 
-// Returns the latest time that the folder's page files can restore, or nothing if the newest backup is
-// later. Fails if the folder is known to have lost a later state.
-Result<std::optional<uint64_t>> find_latest_time(const std::string& path);
-
 // Checks every block and line of a page file. Without keys, it checks only the checksums of an encrypted
 // file. Returns whether the lines were checked.
 Result<bool> verify_page_file(const std::string& path, const Keyring& keys = {});
