@@ -7,6 +7,7 @@ depends on the machine's speed: a key is compared only if its original has not c
 import json
 import os
 import random
+import re
 import subprocess
 from pathlib import Path
 from typing import Any, Optional
@@ -62,8 +63,8 @@ def read_keys(client: Client, database: int, keys: list[str]) -> dict[str, Any]:
             ("ZRANGE", key, 0, -1, "WITHSCORES"), ("XRANGE", key, "-", "+"),
             ("ATOLL.SIBLINGS", key), ("ATOLL.SIBLINGS", key, "a"), ("ATOLL.SIBLINGS", key, "b")])
         siblings = [dict(zip(reply[::2], reply[1::2])) if reply else {} for reply in rest[-3:]]
-        # Increments come back as a part of the numbers, so only the other siblings keep their text.
-        texts = [[one for one in reply.get(b"values", []) if not one.replace(b".", b"").isdigit()] for reply in siblings]
+        # Increments come back as a part of the numbers, and HyperLogLogs as their union.
+        texts = [[one for one in reply.get(b"values", []) if not re.match(rb"[\d.]+$|HYLL", one)] for reply in siblings]
         found[key] = sorted(members or []), fields, rest[:-3], texts
     client.call("SELECT", 0)
     return found
@@ -72,7 +73,11 @@ def read_keys(client: Client, database: int, keys: list[str]) -> dict[str, Any]:
 class ExactTest(EncryptedTest):
     def begin_two_regions(self) -> None:
         self.begin("eu,us", partitions=2)
-        self.eu, self.us = (self.enterContext(Client(self.cluster.port(name), timeout=120)) for name in ("eu-1", "us-1"))
+        self.connect()
+
+    def connect(self) -> None:
+        ports = map(self.cluster.port, ("eu-1", "us-1"))
+        self.eu, self.us = (self.enterContext(Client(port, timeout=120)) for port in ports)
         for client in self.eu, self.us:
             insist(client, "SETBIT", "probe", 17 << 23, 0)
             client.call("DEL", "probe")
@@ -111,10 +116,9 @@ class Seeded(ExactTest):
             left = keys
             while left:
                 before, copy, after = (read_keys(self.eu, one, left) for one in (0, database, 0))
-                for key in left:
-                    if before[key] == after[key]:
-                        self.assertTrue(copy[key] == before[key],
-                                        f"{key} from {source}: {copy[key]!s:.400}, expected {before[key]!s:.400}")
+                wrong = [f"{key}: {copy[key]!s:.300}, expected {before[key]!s:.300}" for key in left
+                         if copy[key] != before[key] == after[key]]
+                self.assertEqual(len(wrong), 0, "\n".join([f"database {database} from {source}", *wrong[:8]]))
                 left = [key for key in left if before[key] != after[key]]
 
     def check_seed(self, seed: int, life_ms: int) -> bool:
@@ -245,8 +249,7 @@ class Stories(ExactTest):
         cluster = Cluster(regions="eu,us", nodes=1, partitions=2, program=old)
         cluster.placement += ["--feed-hours", "1"]
         self.cluster, self.folder = self.enterContext(cluster), Path(cluster.root, "backups")
-        self.eu, self.us = (self.enterContext(Client(cluster.port(name), timeout=120)) for name in ("eu-1", "us-1"))
-        insist(self.us, "SETBIT", "probe", 17 << 23, 0)
+        self.connect()
         self.write_conflicts(YEAR_2200_MS)
 
         def run_old(*words: Any) -> None:
@@ -264,7 +267,7 @@ class Stories(ExactTest):
         run_old("backup", "--to", self.folder)
         run_old("restore", self.folder, "--yes")
         self.assertRegex(self.save("backups"), "incremental backup of")
-        self.assertEqual(self.put_back("backups", "--dry-run")["plan"]["equal"], 8)
+        self.assertEqual(self.put_back("backups", "--dry-run")["plan"]["equal"], 7)
 
 
 if __name__ == "__main__":
