@@ -10,7 +10,7 @@ import random
 import re
 import subprocess
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from backups import YEAR_2200_MS, pipeline
 from cluster import ATOLL, LONG_RUN, Cluster, insist, long_only, main, wait_until
@@ -122,7 +122,7 @@ class Seeded(ExactTest):
                 left = [key for key in left if before[key] != after[key]]
 
     def check_seed(self, seed: int, life_ms: int) -> bool:
-        """Returns false if the first TTLs have ended before the backups were taken."""
+        """Returns false if the first TTLs have ended before the backups were taken, or a sync has reset the feed."""
         dice = random.Random(seed)
         self.begin_two_regions()
         encrypt, decrypt = self.keygen("secret")
@@ -146,9 +146,9 @@ class Seeded(ExactTest):
         settled = now_ms()
         self.save("full")
         self.assertNotIn("change feed", self.save("incremental"))
-        self.assertIn("change feed", self.save("feed"))
+        is_from_feed = "change feed" in self.save("feed")
         self.save("encrypted", *encrypt)
-        if now_ms() >= times[0]:
+        if now_ms() >= times[0] or not is_from_feed:
             return False
         sources = [("full",), ("incremental",), ("feed",), ("encrypted", *decrypt),
                    (self.folder.name, "--at", text_of(self.restorable_after(settled + 2000)))]
@@ -178,6 +178,7 @@ class Seeded(ExactTest):
                 while not self.check_seed(seed, life_ms):
                     self.doCleanups()
                     life_ms *= 2
+                    self.assertLess(life_ms, 300_000, "found no attempt in which all backups were taken as planned")
             self.doCleanups()
 
 
@@ -225,21 +226,22 @@ class Stories(ExactTest):
     @long_only
     def test_siblings_beyond_one_piece_come_back_from_the_feed(self) -> None:
         self.begin_two_regions()
-        pipeline(self.eu, [("HSET", "hash", "other", 1), *(("SET", f"ballast{n}", bytes(9 << 20)) for n in range(4))])
-        self.settle()
-        self.save("feed")
         self.conflict(*([("SET", "plain", letter * (9 << 20)), ("HSET", "hash", "a", letter * (9 << 20)),
                          ("APPEND", "long", letter * (3 << 20)), (add, "types", *range(6000))]
                         for letter, add in (("x", "RPUSH"), ("y", "SADD"))))
-        steps: list[Optional[Words]] = [None, ("SADD", "types", "new"), ("PEXPIREAT", "hash", YEAR_2200_MS),
-                                        ("PEXPIREAT", "hash", YEAR_2200_MS + 1), ("HSET", "hash", "a", "resolved")]
+        self.eu.call("SET", "ballast", random.Random(1).randbytes(1 << 20))  # The increments must not outgrow it.
+        self.save("feed")
+        self.eu.call("DEL", "ballast")
+        steps: list[list[Words]] = [
+            [("PEXPIREAT", key, YEAR_2200_MS) for key in ("hash", "long", "types")],
+            [("PEXPIREAT", "hash", YEAR_2200_MS + 1), ("HSET", "hash", "b", 1), ("SADD", "types", "new")],
+            [("HSET", "hash", "a", "resolved"), ("DEL", "plain")]]
         for step in steps:
-            if step:
-                self.eu.call(*step)
+            pipeline(self.eu, step)
             self.assertIn("change feed", self.save("feed"))
-            self.assertEqual(self.put_back("feed", "--dry-run")["plan"]["equal"], 8, step)
-            if not step:
-                self.assertEqual(self.put_back("feed", "--database", "0:1")["read_back"]["equal"], 8)
+            self.assertEqual(self.put_back("feed", "--dry-run")["plan"]["equal"], self.eu.call("DBSIZE"), step)
+            if step == steps[1]:
+                self.assertEqual(self.put_back("feed", "--database", "0:1")["read_back"]["equal"], 4)
                 self.assert_same(*(read_keys(self.eu, one, ["plain", "hash", "long"]) for one in (0, 1)))
                 pipeline(self.eu, [("SELECT", 1), ("FLUSHDB",), ("SELECT", 0)])
 

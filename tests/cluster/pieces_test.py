@@ -185,7 +185,8 @@ class Pieces(BackupTest):
         self.cluster.heal()
         self.cluster.atoll("digest", "--wait", "100")
         self.assertEqual(self.tool("export").count(b'"siblings"'), 3)
-        self.assert_backup_exports_alike("--full")
+        self.tool("backup", "--to", self.path("backup"))
+        self.assertEqual(self.tool("export", "--from", self.path("backup")), self.tool("export"))
 
         def restore():
             return json.loads(self.tool("restore", self.path("backup"), "--yes", "--json"))
@@ -225,7 +226,7 @@ class Pieces(BackupTest):
         eu.call("FLUSHALL")
         self.assertEqual(json.loads(self.tool("restore", folder, "--yes", "--json"))["read_back"]["equal"], 4)
         self.assertEqual(self.tool("export", "--pieces").count(b'"length"'), 3)
-        self.assertEqual(self.tool("export").count(b'"loser"'), 2)
+        self.assertEqual(self.tool("export").count(b'"siblings"'), 2)
 
     def test_a_restore_compares_and_writes_what_outlives_the_ttls_of_a_conflict(self):
         eu, us = self.start("eu,us")
