@@ -4,6 +4,7 @@
 import os
 import re
 import signal
+import ssl
 import subprocess
 import unittest
 from pathlib import Path
@@ -84,6 +85,18 @@ class Buckets(EncryptedTest):
             self.assertIn("bucket does not exist", self.failure(*words, "s3://missing/shop"))
         self.assertIn("found no backup", self.failure("restore", "s3://backups/missing"))
         self.assertEqual(store.names(self.folder), before)
+        self.verify()
+
+    def test_the_certificate_of_the_store_is_checked(self) -> None:
+        pem, key = (self.local.with_name(name) for name in ("store.pem", "store.key"))
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=store", "-addext",
+                        "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", pem], check=True, capture_output=True)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(pem, key)
+        url = self.enterContext(Relay(store, lambda *_: None, tls)).url
+        self.assertIn("not trusted", self.failure(AWS_ENDPOINT_URL=url))
+        self.atoll(self.cluster, "backup", "--to", self.folder,
+                   env={**os.environ, "AWS_ENDPOINT_URL": url, "AWS_CA_BUNDLE": str(pem)})
         self.verify()
 
     def test_more_than_a_thousand_objects_are_listed_and_pruned(self) -> None:

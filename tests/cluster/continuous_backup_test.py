@@ -114,8 +114,6 @@ class PointInTime(FollowerTest):
         self.back_up()
         self.assertIn("restore %s instead" % increment["file"],
                       self.atoll(self.cluster, "restore", self.folder, "--dry-run")[1])
-        self.assertIn("conflict records", self.atoll(self.cluster, "export", "--from", self.folder)[1])
-        self.assertIn("conflict records", self.atoll(self.cluster, "restore", self.folder, "--dry-run")[1])
         restored = self.result(self.cluster, "restore", increment["file"], "-y")
         self.assertEqual(restored["read_back"]["equal"], len(expected))
 

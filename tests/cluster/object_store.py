@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import socket
+import ssl
 import subprocess
 import sys
 import threading
@@ -101,9 +102,11 @@ Fault = Callable[[str, str, Callable[[], object]], Optional[tuple[int, str]]]
 
 
 class Relay(http.server.ThreadingHTTPServer):
-    def __init__(self, store: ObjectStore, fault: Fault) -> None:
+    def __init__(self, store: ObjectStore, fault: Fault, tls: Optional[ssl.SSLContext] = None) -> None:
         super().__init__(("127.0.0.1", 0), RelayedRequest)
         self.store, self.fault, self.url = store, fault, f"http://127.0.0.1:{self.server_port}"
+        if tls:
+            self.socket, self.url = tls.wrap_socket(self.socket, server_side=True), self.url.replace("http", "https")
         threading.Thread(target=self.serve_forever, args=(0.02,)).start()
 
     def server_close(self) -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from access_command_test import AccessTest
 from backups import YEAR_2200_MS, every_kind, ordered_kinds, write
-from cluster import Cluster, main, wait_until
+from cluster import ATOLL, Cluster, main, wait_until
 from continuous_backup_test import CHANGES, STREAM, FollowerTest, now_ms, text_of
 from encrypted_backup_test import EncryptedTest
 from machines import MachinesTest
@@ -325,6 +325,7 @@ class Release(EncryptedTest):
         target, source = self.cluster, Cluster(regions="eu", nodes=1, program=release)
         source.placement += ["--partitions", "4", "--feed-hours", "1"]
         self.cluster = self.enterContext(source)
+        source.program = ATOLL
         for encrypt, decrypt in (((), ()), self.keygen("ada")):
             write(source, [("FLUSHALL",), *every_kind(20), *ordered_kinds(20), *STREAM])
             self.folder = Path(source.root, str(len(encrypt)))
