@@ -49,6 +49,8 @@ Status export_backup(const Arguments& arguments, Meter& meter, const LineVisitor
     arguments.warn(
         "this backup is from the change feed, so changed keys lack their hidden values and conflict records, "
         "and changed strings in pieces lack their siblings");
+  else if (header.from_feed)
+    arguments.warn("this backup is from the change feed, so changed keys lack their conflict records");
   Status walked = chosen->chain.walk([&](Line&& line) {
     meter.advance_to(line.piece.hash);
     if (!arguments.selection.has(line.piece.key)) return ok();
