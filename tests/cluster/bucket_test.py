@@ -99,6 +99,7 @@ class Buckets(EncryptedTest):
                    env={**os.environ, "AWS_ENDPOINT_URL": url, "AWS_CA_BUNDLE": str(pem)})
         self.verify()
 
+    @long_only
     def test_more_than_a_thousand_objects_are_listed_and_pruned(self) -> None:
         first = Path(self.result(self.cluster, "backup", "--to", self.local)["file"])
         for number in range(2, 1011):
