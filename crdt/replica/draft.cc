@@ -345,6 +345,7 @@ void Draft::replace(const Delta& delta) {
   find_part(again, string_row())->leaves_fence = leaves_fence;
   if (value != nullptr)
     insert_sorted(find_part(again, string_row())->live, {.dot = dot_,
+                                                         .is_copied_sum = value->is_copied_sum,
                                                          .hlc = value->hlc,
                                                          .value = value->value,
                                                          .since_ms = value->since_ms,

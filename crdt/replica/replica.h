@@ -65,6 +65,7 @@ struct Origin {
   bool has_extents = false;       // All nodes read strings in extents.
   uint16_t fenced_databases = 0;  // Bit d says that the deletes of database d leave fences.
   uint16_t cache_databases = 0;   // Bit d says that database d is a cache.
+  bool marks_sums = false;        // There are several regions, and all nodes read Live::is_copied_sum.
 };
 
 class Replica {

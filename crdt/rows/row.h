@@ -71,6 +71,8 @@ struct Live {
   // A field stores each HEXPIRE or HPERSIST like a sibling, which no reader sees (field_ttls.h).
   bool is_field_timer = false;
   ValueForm form = ValueForm::whole;
+  // The string is a copy of a counter's sum. An equal concurrent copy may stand for other increments.
+  bool is_copied_sum = false;
   Hlc hlc;                     // of a sibling
   Bytes value;                 // of a sibling
   uint64_t started = 0;        // of a total: the counter it started at

@@ -13,6 +13,7 @@ namespace {
 
 constexpr size_t kTimerFields = 4;  // dot, since, until, names
 constexpr size_t kEarlierSumFields = 3, kScopeFields = 2, kAnchoredScopeFields = 5;
+constexpr uint64_t kCopiedSumBit = kTimedBit << 1;
 
 void write_deadline(Writer& writer, uint64_t until_ms, bool timed = false) {
   writer.uint((until_ms == kNever ? 0 : until_ms) | (timed ? kTimedBit : 0));
@@ -47,10 +48,10 @@ Timer read_timer(Reader& reader) {
 bool has_own_deadline(const Live& l) { return l.until_ms != kNever || l.timed || l.superseded; }
 bool has_scope(const Timer& timer) { return timer.scope.has_value(); }
 
-// A basis shares an array with the renewal time, whose highest bit marks a head.
+// A basis shares an array with the renewal time, whose two highest bits mark a head and a copied sum.
 void write_renewal(Writer& writer, const Live& l) {
   if (!l.basis.empty()) writer.array(1 + 2 * l.basis.size());
-  writer.uint(l.renewed_ms | (l.is_head() ? kTimedBit : 0));
+  writer.uint(l.renewed_ms | (l.is_head() ? kTimedBit : 0) | (l.is_copied_sum ? kCopiedSumBit : 0));
   for (const BasisWrite& earlier : l.basis) {
     write(writer, earlier.dot);
     writer.int128(earlier.sum);
@@ -62,8 +63,9 @@ void read_renewal(Reader& reader, Live& l) {
   const size_t fields = has_basis ? reader.array() : 1;
   if (has_basis && (fields < 3 || fields % 2 == 0 || l.is_total()))
     reader.fail("a basis belongs to a sibling, and has two fields for each write");
-  const uint64_t coded = reader.uint(kDeadlineMax | kTimedBit);
+  const uint64_t coded = reader.uint(kDeadlineMax | kTimedBit | kCopiedSumBit);
   l.renewed_ms = coded & kDeadlineMax;
+  l.is_copied_sum = (coded & kCopiedSumBit) != 0;
   if ((coded & kTimedBit) != 0) l.form = ValueForm::head;
   for (size_t i = 1; i < fields && reader.ok(); i += 2)
     l.basis.push_back({read_dot(reader), reader.int128()});
@@ -195,6 +197,8 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
   for (const Live& l : live)
     if (l.is_head() && (tag != RowTag::string || !is_head_value(l.value)))
       return "an invalid head of a string";
+  if (has_lives && tag != RowTag::string && std::ranges::any_of(live, &Live::is_copied_sum))
+    return "a copied sum outside a string";
   if (has_lives && tag != RowTag::field && tag != RowTag::journal && any_field_ttl(live))
     return "the TTL of a field outside a hash";
   return any || has_lives || !timers.empty() ? nullptr : "deadlines that say nothing";

@@ -18,7 +18,7 @@ inline constexpr uint64_t kTimedBit = kDeadlineMax + 1;
 // Whether the value needs the third field of the deadlines.
 inline bool has_life_fields(const Live& l) {
   return l.renewed_ms != 0 || l.since_ms != 0 || !l.earlier.empty() || !l.basis.empty() || has_field_ttl(l) ||
-         l.is_head();
+         l.is_head() || l.is_copied_sum;
 }
 
 // The deadlines of what is live, in its order, and the timers of a string row.

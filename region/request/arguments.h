@@ -78,6 +78,8 @@ using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 // The write depends on what its command has found in the key, so it leaves expired values in place, as SET NX
 // does. Nodes before version 0.6 ignore this flag and the next.
 using SparesExpired = Flag<0x100, Op::set, Op::store_extents, Op::del, Op::hset>;
+// The value is a copy of a counter's sum. Nodes before version 0.7 ignore this flag.
+using OfCopiedSum = Flag<0x800, Op::set>;
 using WithExpired = Flag<1, Op::keys>;  // The page also lists the expired keys that are still stored.
 // The page may count its keys in `hidden` instead of listing them, and then sets `found`.
 using MayCount = Flag<2, Op::keys>;

@@ -69,8 +69,8 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name, Bytes* mem
 
 bool repeats_winner(const Register& shown, const Live& l) {
   return !l.is_total() && &l != shown.winner && l.form == ValueForm::whole &&
-         shown.winner->form == ValueForm::whole && l.value == shown.winner->value &&
-         !canary("equal_value_is_conflict");
+         shown.winner->form == ValueForm::whole && l.value == shown.winner->value && !l.is_copied_sum &&
+         !shown.winner->is_copied_sum && !canary("equal_value_is_conflict");
 }
 
 bool is_shown(const Register& shown, const Live& l) {

@@ -32,7 +32,7 @@ Status open_in_extents(const KeyState& key, ExtentWriter& writer);
 Result<Bytes> take_value(KeyState& key);
 
 // Whether `l` is another sibling with the winner's bytes. Their TTLs may differ. Strings in extents are not
-// compared, because that would read all their rows.
+// compared, because that would read all their rows. A copy of a counter repeats nothing.
 bool repeats_winner(const Register& shown, const Live& l);
 // If the winning sibling is a HyperLogLog, the key's value is the union of all siblings that are HyperLogLogs
 // (docs/internals/replication.md, rule 53). These siblings are no conflict, and neither are the heads of the

@@ -108,7 +108,10 @@ Response read_string(crdt::Replica& data, KeyView key, Bytes* memory) {
 
 Result<Mutation> set_string(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
   if (has_condition(request)) return set_if(data, request, dot, stamp);
-  return crdt::strings::set(data, request.key, request.value, dot, stamp);
+  Result<Mutation> out = crdt::strings::set(data, request.key, request.value, dot, stamp);
+  if (out && arg::OfCopiedSum::of(request) && data.origin().marks_sums)
+    for (crdt::Live& l : find_part(out->update(), crdt::string_row())->live) l.is_copied_sum |= l.dot == dot;
+  return out;
 }
 
 Result<Mutation> compare_and_set(crdt::Replica& data, const Request& request, const Dot& dot,

@@ -19,7 +19,8 @@ inline crdt::Origin origin_of(const NodeState& node) {
       .fenced_databases = node.has_other_regions() && node.compatibility.allows(Feature::database_settings)
                               ? node.topology.fenced_databases()
                               : uint16_t{0},
-      .cache_databases = node.topology.cache_databases()};
+      .cache_databases = node.topology.cache_databases(),
+      .marks_sums = node.has_other_regions() && node.compatibility.allows(Feature::copied_sums)};
 }
 
 }  // namespace atolldb::region
