@@ -140,7 +140,7 @@ bool ConflictIndex::set(const KeyPlace& at, KeyView key, const crdt::RowName& pl
   const bool was_listed = store_.get_meta(name, value) == storage::Found::yes;
   const bool is_unread = was_listed && counting_in_ != 0 && value.starts_with(count_of_reads());
   if (was_listed == in_conflict && !is_unread) return false;
-  if (was_listed != in_conflict && !lists_lost_values(place.tag)) open_ += in_conflict ? 1 : -1;
+  if (was_listed != in_conflict) (lists_lost_values(place.tag) ? lost_ : open_) += in_conflict ? 1 : -1;
   batch.meta.push_back({std::move(name), in_conflict ? std::optional(value_of(key, place)) : std::nullopt});
   return in_conflict && !was_listed;
 }
@@ -249,7 +249,7 @@ void ConflictIndex::restore(uint32_t start) {
   if (noted_ != start) read_again(~crdt::Leaves());
   store_.walk_meta(begin() + '\0', begin() + Bytes(kBeforeKey, '\xff'), [this](BytesView name, BytesView) {
     listed_.add(hash_in_entry(name));
-    if (!lists_lost_values(tag_of(name))) ++open_;
+    ++(lists_lost_values(tag_of(name)) ? lost_ : open_);
     return true;
   });
 }
@@ -301,7 +301,7 @@ size_t ConflictIndex::drop_outdated(size_t entries_max, storage::Batch& batch) {
     if (is_of_cache(entry.key) || !crdt::in_conflict(data_, entry.key, entry.place))
       set(placement_.place(entry.key), entry.key, entry.place, false, batch);
   for (Bytes& name : some.orphans) {
-    if (!lists_lost_values(tag_of(name))) --open_;
+    --(lists_lost_values(tag_of(name)) ? lost_ : open_);
     batch.meta.push_back({std::move(name), std::nullopt});
   }
   cursor_ = std::move(some.next);

@@ -49,6 +49,8 @@ class ConflictIndex {
                                          bool goes_on = false);
   // Returns the number of keys and fields that have siblings.
   size_t open() const { return open_; }
+  // Returns the number of places that list lost values. A key's journal is one place.
+  size_t lost() const { return lost_; }
   // Returns whether every update of the key has to be checked, even one that can cause no new conflict.
   bool is_watched(KeyView key) const { return watches_any() && watches(placement_.place(key).hash); }
   // Checks all updates of the key until forget_expected(), since the coordinator may lack the key's updates.
@@ -127,7 +129,7 @@ class ConflictIndex {
   uint16_t caches_;   // The index leaves out these databases. build() takes the mask from the topology.
   KeyFilter listed_;  // the keys that have or had an entry
   KeyFilter expected_;
-  size_t open_ = 0;         // the number of entries, without those of journals
+  size_t open_ = 0, lost_ = 0;
   Step step_ = Step::none;  // An empty partition has no conflicts.
   crdt::Leaves unread_;     // leaves whose rows have yet to be read
   Bytes cursor_;            // the position that `step_` has reached
