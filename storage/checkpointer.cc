@@ -143,7 +143,7 @@ Table::Written Checkpointer::write(std::optional<Error>& error) {
     position = position_;
   }
   for (DeferredMeta& entry : deferred)
-    frozen->deferred_meta.change(entry.key, std::exchange(entry.encode, {})());
+    frozen->deferred_meta.share(entry.key, std::exchange(entry.encode, {})());
   const Table::Written written = table_.write(*frozen, position, error);
   if (written == Table::Written::done)
     frozen->deferred_meta = {};  // The event loop would free these entries otherwise.

@@ -132,7 +132,7 @@ bool LoggedStore::filled(size_t part, size_t parts) const {
 }
 
 Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
-  ensure(recovered() || batch.records.empty(), "records are committed after recover()");
+  ensure(recovered() || !batch.has_records(), "records are committed after recover()");
   if (Status sound = check_batch(batch); !sound) return sound.error();
   if (recovered()) {
     if (has_failed()) return Error{Errc::io, failed()->message};
@@ -143,7 +143,7 @@ Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
                                                          : "both memtables are full, and so is the disk"};
   }
   std::vector<LogPosition> positions;
-  if (recovered()) positions = log_->append(batch.records, batch.defers_sync);
+  if (recovered()) positions = log_->append(batch);
   records_ += positions.size();
   const size_t bytes_before = active_.bytes();
   for (Batch::Range& range : batch.erased) {

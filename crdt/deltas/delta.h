@@ -14,6 +14,7 @@
 #include "crdt/base/int128.h"
 #include "crdt/base/key.h"
 #include "crdt/base/result.h"
+#include "crdt/base/shared_bytes.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/floors.h"
 #include "crdt/causality/hlc.h"
@@ -116,8 +117,8 @@ Result<Delta> decode_outline(BytesView bytes, size_t parts_max);
 // The parts of the items of a valid update, which are decoded a few at a time, section by section.
 class EncodedItems {
  public:
-  explicit EncodedItems(Bytes update);
-  const std::shared_ptr<const Bytes>& update() const { return update_; }
+  explicit EncodedItems(SharedBytes update);
+  const SharedBytes& update() const { return update_; }
   size_t left_in(size_t section) const { return left_[section] + packed_left_[section]; }
   // Reads at least one and at most `count` of the section's remaining parts, and returns those of items in
   // row order. Requires: nothing is left in earlier sections.
@@ -128,7 +129,7 @@ class EncodedItems {
  private:
   std::vector<Part> take_packed(size_t section, size_t count);
 
-  std::shared_ptr<const Bytes> update_;
+  SharedBytes update_;
   BytesView parts_, blocks_;  // These bytes have not been read yet.
   Dot dot_;
   size_t contexts_ = 0;

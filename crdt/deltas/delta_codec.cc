@@ -413,8 +413,8 @@ BytesView encoded_parts(BytesView update) {
   return reader.rest();
 }
 
-EncodedItems::EncodedItems(Bytes update) : update_(std::make_shared<const Bytes>(std::move(update))) {
-  Reader reader(*update_);
+EncodedItems::EncodedItems(SharedBytes update) : update_(std::move(update)) {
+  Reader reader(update_);
   const EncodedHead head = read_head(reader, nullptr);
   contexts_ = head.contexts;
   parts_ = reader.rest();

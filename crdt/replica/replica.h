@@ -205,12 +205,12 @@ class Replica {
   bool has_only_covered_rows(KeyView key) const;
   bool may_merge_in_steps(const Delta& delta) const;
   // `delta` may omit items, which are read from `encoded`. Requires: the update is new, and ready(delta).
-  void begin_steps(const Delta& delta, BytesView encoded, const Merged& merged);
+  void begin_steps(const Delta& delta, SharedBytes encoded, const Merged& merged);
   // Returns false at the end of an update that had malformed packed items, and true otherwise.
   bool take_step(size_t rows_max, const Merged& merged);
   struct UnfinishedMerge {
-    std::shared_ptr<const Bytes> update;  // This is null if no key is half merged.
-    uint64_t section = 0, left = 0;       // The steps go on with so many remaining parts of this section.
+    SharedBytes update;              // This is empty if no key is half merged.
+    uint64_t section = 0, left = 0;  // The steps go on with so many remaining parts of this section.
   };
   UnfinishedMerge unfinished_merge() const;
   // Continues the steps after restore(). Fails with Errc::corrupt.

@@ -34,14 +34,14 @@ bool Replica::may_merge_in_steps(const Delta& delta) const {
   return !steps_ && !delta.any_key([this](KeyView key) { return !has_only_covered_rows(key); });
 }
 
-void Replica::begin_steps(const Delta& delta, BytesView encoded, const Merged& merged) {
+void Replica::begin_steps(const Delta& delta, SharedBytes encoded, const Merged& merged) {
   ensure(may_merge_in_steps(delta), "an update is merged in steps only where that changes nothing");
   Delta rest{delta.key, delta.dots, delta.after, delta.contexts, without_items(delta.parts)};
   apply(rest);
   merged(rest.section(0), true);
   rest.parts.clear();
   for (const Section& section : delta.more) rest.more.push_back({section.key, without_items(section.parts)});
-  steps_ = std::make_unique<Steps>(Steps{std::move(rest), EncodedItems(Bytes(encoded))});
+  steps_ = std::make_unique<Steps>(Steps{std::move(rest), EncodedItems(std::move(encoded))});
   const auto adds_item = [](const Part& part) { return is_item(part.name.tag) && !part.live.empty(); };
   for (size_t i = 0; i <= delta.more.size(); ++i)
     if (std::ranges::any_of(delta.section(i).parts, adds_item)) steps_->adding.push_back(i);

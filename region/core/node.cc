@@ -18,8 +18,8 @@ constexpr uint64_t kFarPositionsSeconds = 10;
 // The interval between the steps of a large merge. A step takes longer, so the event loop does not idle.
 constexpr Duration kMergeEvery = Duration::millis(1);
 // A large update merges only so many rows while a checkpoint runs, which leaves the memtable to other
-// requests.
-constexpr size_t kMergedInCheckpointMax = 8'192;
+// requests. A longer row than kBytesOfMergedRow counts as several.
+constexpr size_t kMergedInCheckpointMax = 8'192, kBytesOfMergedRow = 256;
 constexpr size_t kFramePortionBytes = 8U << 10;
 }  // namespace
 
@@ -398,13 +398,13 @@ Result<uint64_t> Node::repair_time() {
 // Merges one step of a large update. After the last step, the work that waited for the key continues.
 void Node::merge_on() {
   next_merge_ = state_.now.monotonic + kMergeEvery;
-  if ((disk_.checkpoint_runs() || disk_.awaits_huge_update()) && !state_.store.disk_full()) {
-    if (merged_in_checkpoint_ >= kMergedInCheckpointMax) return;
-    merged_in_checkpoint_ += state_.clears.merged_a_step;
-  }
+  const bool is_limited =
+      (disk_.checkpoint_runs() || disk_.awaits_huge_update()) && !state_.store.disk_full();
+  if (is_limited && merged_in_checkpoint_ >= kMergedInCheckpointMax) return;
   const PartitionId id = state_.held.half_merged.front();
   Partition& partition = *wake(id);
-  partition.merge_on();
+  const size_t bytes = partition.merge_on();
+  if (is_limited) merged_in_checkpoint_ += std::max(state_.clears.merged_a_step, bytes / kBytesOfMergedRow);
   if (partition.data().is_half_merged()) return checkpoint();
   std::erase(state_.held.half_merged, id);
   checkpoint();

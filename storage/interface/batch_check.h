@@ -8,10 +8,11 @@
 namespace atolldb::storage {
 
 inline Status check_batch(const Batch& batch) {
-  for (const Bytes& record : batch.records)
-    if (record.size() > kRecordBytesMax)
-      return {Errc::too_large, "a log record of " + std::to_string(record.size()) +
-                                   " bytes is over the limit of " + std::to_string(kRecordBytesMax)};
+  size_t longest = batch.shared_record.size();
+  for (const Bytes& record : batch.records) longest = std::max(longest, record.size());
+  if (longest > kRecordBytesMax)
+    return {Errc::too_large, "a log record of " + std::to_string(longest) + " bytes is over the limit of " +
+                                 std::to_string(kRecordBytesMax)};
   for (const Batch::Range& range : batch.erased)
     if (range.from.size() > kRowKeyBytesMax || range.to.size() > kRowKeyBytesMax)
       return {Errc::too_large, "a bound of " + std::to_string(std::max(range.from.size(), range.to.size())) +

@@ -26,6 +26,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/result.h"
+#include "crdt/base/shared_bytes.h"
 
 namespace atolldb::storage {
 
@@ -71,14 +72,17 @@ struct Batch {
   // The records start no sync. They are synced with the next record that does, or after
   // Store::request_sync().
   bool defers_sync = false;
-  bool empty() const { return records.empty() && rows.empty() && meta.empty() && erased.empty(); }
+  // Unless this record is empty, it follows `records`. The log writes it without making a copy.
+  SharedBytes shared_record = {};
+  bool has_records() const { return !records.empty() || !shared_record.empty(); }
+  bool empty() const { return !has_records() && rows.empty() && meta.empty() && erased.empty(); }
 };
 
 // Encodes a meta entry from a snapshot that it owns. The checkpointer calls it once, on its own thread.
 using MetaEncoder = std::function<Bytes()>;
 struct DeferredMeta {
   Bytes key;
-  MetaEncoder encode;
+  std::function<SharedBytes()> encode;  // This may also be a MetaEncoder.
 };
 
 // How many entries a walk may pass. Those that are erased, or hidden by newer ones, take as long as others.

@@ -15,6 +15,7 @@ void LogGroup::Free::operator()(char* bytes) const { std::free(bytes); }
 
 void LogGroup::start(uint64_t begin) {
   places_.clear();
+  shared_.clear();
   begin_ = end_ = begin;
   if (capacity_ <= kBytesKept) return;
   bytes_.reset();
@@ -29,14 +30,47 @@ void LogGroup::grow(size_t bytes) {
   bytes_.reset(static_cast<char*>(larger));
 }
 
-LogPosition LogGroup::add(BytesView record, uint64_t incarnation) {
+// Returns where a position lies in the buffer, which has only the heads and the padding of shared records.
+size_t LogGroup::offset_of(uint64_t position) const {
+  size_t offset = position - begin_;
+  for (const Shared& shared : shared_)
+    if (shared.begin < position) offset -= shared.record.size();
+  return offset;
+}
+
+BytesView LogGroup::bytes(uint64_t from, uint64_t to) const {
+  for (const Shared& shared : shared_) {
+    if (shared.begin == from) return shared.record;
+    if (shared.begin > from) to = std::min(to, shared.begin);
+  }
+  return {bytes_.get() + offset_of(from), to - from};
+}
+
+char* LogGroup::make_room(size_t bytes) {
+  const size_t used = offset_of(end_);
+  if (used + bytes > capacity_) grow(used + bytes);
+  return bytes_.get() + used;
+}
+
+LogPosition LogGroup::add_place(size_t bytes) {
   const LogPosition at{end_};
-  const uint64_t end = end_ + record_extent(record.size());
-  if (end - begin_ > capacity_) grow(end - begin_);
-  encode_record(bytes_.get() + (end_ - begin_), record, end_, incarnation, begin_);
-  places_.push_back({at, record.size()});
-  end_ = end;
+  places_.push_back({at, bytes});
+  end_ += record_extent(bytes);
   return at;
+}
+
+LogPosition LogGroup::add(BytesView record, uint64_t incarnation) {
+  encode_record(make_room(record_extent(record.size())), record, end_, incarnation, begin_);
+  return add_place(record.size());
+}
+
+LogPosition LogGroup::add_shared(const SharedBytes& record, uint64_t incarnation) {
+  const size_t frame_bytes = record_extent(record.size()) - record.size();
+  char* const frame = make_room(frame_bytes);
+  std::fill_n(frame, frame_bytes, '\0');
+  seal_record(frame, record, end_, incarnation, begin_);
+  shared_.push_back({end_ + kRecordHeadBytes, record});
+  return add_place(record.size());
 }
 
 void LogGroup::seal(size_t first, size_t last, uint64_t incarnation, uint64_t synced_below) {

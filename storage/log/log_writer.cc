@@ -66,22 +66,25 @@ void LogWriter::release_unused() {
   if (secured_) pool_.give_back(*std::exchange(secured_, std::nullopt));
 }
 
-std::vector<LogPosition> LogWriter::append(const std::vector<Bytes>& records, bool defers_sync) {
+std::vector<LogPosition> LogWriter::append(const Batch& batch) {
+  const std::vector<Bytes>& records = batch.records;
   std::vector<LogPosition> positions;
-  if (records.empty()) return positions;
+  if (!batch.has_records()) return positions;
   const bool many = records.size() >= kToldAtOnce;
   if (many) hooks_.wake();
   positions.reserve(records.size());
   {
     const std::lock_guard lock(mutex_);
     for (const Bytes& record : records) positions.push_back(waiting_.add(record, options_.incarnation));
+    if (!batch.shared_record.empty())
+      positions.push_back(waiting_.add_shared(batch.shared_record, options_.incarnation));
     end_ = waiting_.end();
-    if (!defers_sync) due_ = end_;
+    if (!batch.defers_sync) due_ = end_;
     if (secured_) {
       const auto largest =
-          std::ranges::max_element(records, {}, [](const Bytes& record) { return record.size(); }) -
-          records.begin();
-      own_segments_.emplace(positions[static_cast<size_t>(largest)].value,
+          std::ranges::max_element(records, {}, [](const Bytes& record) { return record.size(); });
+      const auto secured_for = batch.shared_record.empty() ? largest : records.end();
+      own_segments_.emplace(positions[static_cast<size_t>(secured_for - records.begin())].value,
                             *std::exchange(secured_, std::nullopt));
     }
   }
@@ -242,14 +245,18 @@ LogWriter::Part LogWriter::write_part(Instant now) {
   // durability is periodic, not so far.
   if (options_.periodic || synced_ != writing_.begin())
     writing_.seal(next_, end, options_.incarnation, synced_);
-  const BytesView bytes = writing_.bytes(written_, writing_.end_of(end - 1));
-  const uint64_t offset = kSegmentHeaderBytes + (written_ - current_->header.begin);
-  Status done = current_->segment.file->append_at(bytes, offset, current_->segment.bytes);
-  if (!done && !canary("refused_write_counts")) return refused(done.error(), now);
+  const uint64_t to = writing_.end_of(end - 1);
+  for (uint64_t from = written_; from < to;) {
+    const BytesView bytes = writing_.bytes(from, to);
+    const uint64_t offset = kSegmentHeaderBytes + (from - current_->header.begin);
+    Status done = current_->segment.file->append_at(bytes, offset, current_->segment.bytes);
+    if (!done && !canary("refused_write_counts")) return refused(done.error(), now);
+    from += bytes.size();
+  }
   retry_at_.reset();
   full_ = false;
   if (options_.periodic && synced_ == written_) sync_at_ = now + kPeriod;
-  written_ += bytes.size();
+  written_ = to;
   next_ = end;
   return Part::written;
 }

@@ -54,8 +54,8 @@ class LogWriter final : public Worker {
   bool secure(size_t bytes);
   // Returns a segment that secure() has allocated for a record that was not appended.
   void release_unused();
-  // Queues any number of records, and returns their positions. The caller must check has_room() first.
-  std::vector<LogPosition> append(const std::vector<Bytes>& records, bool defers_sync);
+  // Queues the batch's records, and returns their positions. The caller must check has_room() first.
+  std::vector<LogPosition> append(const Batch& batch);
   // Makes the records below `end` due, even if their sync was deferred.
   void request_sync(LogPosition end);
   // Returns whether records are due of which the worker has not been notified. The caller must then wake

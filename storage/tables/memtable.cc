@@ -17,13 +17,21 @@ constexpr size_t round_up(size_t n) { return (n + 7) / 8 * 8; }
 
 }  // namespace
 
+// One of the two fields holds a value that is too large for the arena.
+struct Memtable::Large {
+  Bytes own;
+  SharedBytes shared;
+
+  BytesView value() const { return shared.empty() ? BytesView(own) : BytesView(shared); }
+};
+
 // An entry in the arena begins with this header, followed by the key and room for a value.
 struct Memtable::Item {
   uint32_t value_bytes = kErased;
   uint16_t key_bytes : 15 = 0;
   uint16_t is_new : 1 = 0;  // No older layer has the key.
   uint16_t room = 0;
-  Bytes* large = nullptr;  // points into large_ for a value that is too large for the arena
+  Large* large = nullptr;  // points into large_ for a value that is too large for the arena
 
   char* bytes() { return reinterpret_cast<char*>(this + 1); }
   const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
@@ -125,7 +133,7 @@ Memtable::Entry Memtable::Iterator::operator*() const { return entry(*table_->sl
 
 Memtable::Entry Memtable::entry(const Item& item) {
   if (item.value_bytes == kErased) return {item.key(), true, {}};
-  if (item.value_bytes > kInlineBytesMax) return {item.key(), false, *item.large};
+  if (item.value_bytes > kInlineBytesMax) return {item.key(), false, item.large->value()};
   return {item.key(), false, {item.bytes() + item.key_bytes, item.value_bytes}};
 }
 
@@ -290,9 +298,8 @@ void Memtable::set_value(Slot& slot, std::optional<Bytes>&& value) {
   const size_t bytes = value ? value->size() : 0;
   if (item->value_bytes != kErased && item->value_bytes > kInlineBytesMax) drop_large(*item);
   if (bytes > kInlineBytesMax) {
-    if (!item->large) item->large = large_.emplace_back(std::make_shared<Bytes>()).get();
     bytes_ += bytes;
-    *item->large = std::move(*value);
+    large_of(*item).own = std::move(*value);
   } else if (bytes > item->room) {
     // Spare room keeps a value that grows repeatedly from filling the arena with old copies.
     Item* const larger = make_item(item->key(), std::min(kInlineBytesMax, bytes + bytes / 2));
@@ -304,9 +311,24 @@ void Memtable::set_value(Slot& slot, std::optional<Bytes>&& value) {
   if (value && bytes <= kInlineBytesMax) std::memcpy(item->bytes() + item->key_bytes, value->data(), bytes);
 }
 
+void Memtable::share(BytesView key, const SharedBytes& value) {
+  if (value.size() <= kInlineBytesMax) return change(key, Bytes(value));
+  change(key, Bytes());
+  Item& item = *slot(lower_bound(key)).item;
+  large_of(item).shared = value;
+  item.value_bytes = static_cast<uint32_t>(value.size());
+  bytes_ += value.size();
+}
+
+Memtable::Large& Memtable::large_of(Item& item) {
+  if (item.large == nullptr) item.large = large_.emplace_back(std::make_shared<Large>()).get();
+  return *item.large;
+}
+
 void Memtable::drop_large(Item& item) {
-  bytes_ -= item.large->size();
-  Bytes().swap(*item.large);
+  bytes_ -= item.large->value().size();
+  Bytes().swap(item.large->own);
+  item.large->shared = {};
 }
 
 void Memtable::erase_range(Bytes from, Bytes to) {

@@ -19,11 +19,13 @@
 #include <vector>
 
 #include "crdt/base/bytes.h"
+#include "crdt/base/shared_bytes.h"
 
 namespace atolldb::storage {
 
 class Memtable {
   struct Item;
+  struct Large;
 
  public:
   struct Entry {
@@ -39,6 +41,8 @@ class Memtable {
 
   // A missing value erases the key. `is_new` says that no older layer has the key, so it needs no tombstone.
   void change(BytesView key, std::optional<Bytes>&& value, bool is_new = false);
+  // Works like change(), but does not copy a large value.
+  void share(BytesView key, const SharedBytes& value);
   // Erases [from, to) in this memtable and all older layers. Later entries override the range.
   void erase_range(Bytes from, Bytes to);
 
@@ -148,6 +152,7 @@ class Memtable {
   Item* as_old(const Item& item);
   char* allocate(size_t bytes);
   void set_value(Slot& slot, std::optional<Bytes>&& value);
+  Large& large_of(Item& item);
   void drop_large(Item& item);
   static Entry entry(const Item& item);
   void append(const Slot& slot);
@@ -157,7 +162,7 @@ class Memtable {
 
   std::vector<std::shared_ptr<char[]>> blocks_;
   size_t block_bytes_ = 0, block_used_ = 0;  // the size and the used bytes of the last block
-  std::vector<std::shared_ptr<Bytes>> large_;
+  std::vector<std::shared_ptr<Large>> large_;
   std::vector<std::unique_ptr<Chunk>> chunks_;  // none is empty
   std::vector<Slot> firsts_;                    // the first slot of each chunk
   Filter filter_;

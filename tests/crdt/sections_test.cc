@@ -62,7 +62,7 @@ TEST_CASE("sections: a merge in steps, hides all keys and ends like a single mer
     CHECK_FALSE(data.is_half_merged("other"));
     s.origin.take(s.copy.set("other", "meanwhile"));
     const Replica::UnfinishedMerge saved = data.unfinished_merge();
-    if (rows_max < 5) REQUIRE(data.resume_steps(Bytes(*saved.update), saved.section, saved.left));
+    if (rows_max < 5) REQUIRE(data.resume_steps(Bytes(saved.update), saved.section, saved.left));
     data.take_step(rows_max, count);
   }
   while (data.sweeping()) data.sweep(10);

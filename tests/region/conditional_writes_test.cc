@@ -130,7 +130,7 @@ TEST_CASE_METHOD(BufferedWrites, "ConditionalWrites: buffered writes are unpacke
     CHECK(writes.judged_by({}, dots({4, 5})) == dots({5}));
   }
   const ConditionalWrites::Pending& last = *writes.find_pending({kActor, 6});
-  CHECK(last.key.bytes() + last.delta + last.receipts + last.found_items == "k6deltari");
+  CHECK(last.key.bytes() + Bytes(last.delta) + last.receipts + last.found_items == "k6deltari");
 }
 
 TEST_CASE_METHOD(BufferedWrites, "ConditionalWrites: a write does not continue the queue, none is lost",

@@ -25,7 +25,8 @@ Result<std::vector<storage::LogPosition>> ObservedStore::commit(storage::Batch&&
   if (batch.from_reserve && !batch.rows.empty() && inner_->room() == storage::Room::reserve)
     probes_.hit(Probe::removed_from_reserve);
   if (!facts_) return inner_->commit(std::move(batch));
-  const std::vector<Bytes> records = batch.records;
+  std::vector<Bytes> records = batch.records;
+  if (!batch.shared_record.empty()) records.emplace_back(batch.shared_record);
   auto positions = inner_->commit(std::move(batch));
   if (positions)
     for (size_t i = 0; i < positions->size(); ++i)

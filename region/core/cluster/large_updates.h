@@ -17,6 +17,7 @@ class LargeUpdates {
   static constexpr uint64_t kRowsMax = 2'200'000;
   static constexpr uint64_t kRowsMin = 30'000;        // Smaller updates are merged between two heartbeats.
   static constexpr size_t kBytesMin = 10 * kRowsMin;  // No encoded update of that many rows is shorter.
+  static constexpr size_t kBytesLikeRow = 100;        // So many bytes of a long update cost as much as a row.
 
   void note(Instant now, uint64_t rows) {
     if (rows < kRowsMin) return;

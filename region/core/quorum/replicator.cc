@@ -51,6 +51,23 @@ bool Replicator::awaits_own_log(const Dot& dot) const {
          (term_.node.journal.durable <= huge->at || canary("huge_update_stays_withheld"));
 }
 
+// Gives the turn for a huge update to the first healthy voter that lacks the update. Returns the update's dot
+// if `follower` has to wait for that voter, and otherwise nullptr.
+const Dot* Replicator::pass_turn(const Follower& follower) {
+  HugeUpdate& turns = term_.work.huge_update;
+  const HugeUpdate::Logged* huge = turns.find(term_.now());
+  if (huge == nullptr || huge->partition != term_.partition.id) return nullptr;
+  const auto is_next = [&](const Follower& one) {
+    const Peer* peer = term_.node.peers.find(one.node);
+    return one.rings != 0 && peer != nullptr && peer->up && peer->vote && !peer->full &&
+           !peer->is_catching_up() && !one.stream.acked().contains(huge->dot);
+  };
+  const auto& all = term_.quorum.followers();
+  const auto next = std::ranges::find_if(all, is_next);
+  turns.note_being_sent(next != all.end());
+  return turns.followers_take_turns(term_.now()) && next->node != follower.node ? &huge->dot : nullptr;
+}
+
 // `number` is 0 for a follower outside the lane.
 void Replicator::send(NodeNumber to, uint64_t number, Newest& newest) {
   const StreamedUpdate& update = newest.update;
@@ -105,9 +122,10 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   Backlog& backlog = term_.partition.backlog;
   sequences_.clear();
   const bool gets_all = follower.rings != 0 || canary("learners_get_all");
+  const Dot* withheld = pass_turn(follower);
   const auto may_leave = [&](const Backlog::Entry& entry) {
     return (gets_all || term_.partition.commits.committed().contains(entry.dot)) &&
-           !awaits_own_log(entry.dot);
+           !awaits_own_log(entry.dot) && (withheld == nullptr || *withheld != entry.dot);
   };
   follower.stream.take(term_.now(), backlog, kPumpBytes, may_leave, sequences_);
   if (sequences_.empty()) return;

@@ -33,7 +33,7 @@ class Replicator {
   // Sends the newest update of the backlog, which is `entry` with `dot`, to all replicas that are up. Returns
   // whether the node streams count the update's votes, including that of this node's log.
   bool send_newest(const Dot& dot, const Entry& entry, const SetHints& hints, bool may_stream);
-  // Returns whether the update is huge, and may not be sent because the log still has a copy in memory.
+  // Returns whether the update is huge, and may not be sent until the log has written it.
   bool awaits_own_log(const Dot& dot) const;
   // Sends the follower as much of what it lacks as its window allows. Requires: the lane is closed.
   void pump(Follower& follower) { pump(follower, nullptr); }
@@ -51,6 +51,7 @@ class Replicator {
   };
 
   void pump(Follower& follower, Newest* newest);
+  const Dot* pass_turn(const Follower& follower);
   void limit_catch_up(Follower& follower, const Peer& peer) const;
   void send(NodeNumber to, uint64_t number, Newest& newest);
   void ask_for_sync(Follower& follower);

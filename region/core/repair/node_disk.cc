@@ -379,7 +379,8 @@ bool NodeDisk::awaits_huge_update() const {
   if (huge == nullptr || !partitions_.all().contains(huge->partition)) return false;
   if (journal_.durable <= huge->at) return !node_.store.disk_full(storage::Room::plenty);
   return node_.store.has_room() &&
-         !partitions_.all().at(huge->partition)->commits.committed().contains(huge->dot);
+         (work_.huge_update.followers_take_turns(node_.now.monotonic) ||
+          !partitions_.all().at(huge->partition)->commits.committed().contains(huge->dot));
 }
 
 bool NodeDisk::is_checkpoint_due() const {
@@ -409,10 +410,7 @@ bool NodeDisk::checkpoint(std::vector<storage::Batch::Change>&& meta) {
   const auto indexed = index_outboxes(meta);
   if (!journal_.store.begin_checkpoint(std::move(meta), std::move(states))) return false;
   checkpoint_runs_ = true;
-  // A slow commit must not use up the time for which the other regions await this checkpoint.
-  if (const HugeUpdate::Logged* huge = work_.huge_update.find(node_.now.monotonic))
-    work_.huge_update.note_logged(node_.now.monotonic, *huge);
-  work_.huge_update.note_checkpoint_begun();
+  work_.huge_update.note_checkpoint_begun(node_.now.monotonic);
   if (indexed) outbox_index_.written(*indexed);
   for (auto& [id, partition] : partitions_.all()) partition->note_checkpoint(indexed);
   return true;

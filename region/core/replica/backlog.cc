@@ -36,12 +36,12 @@ std::optional<Backlog::Sendable> Backlog::borrow(const Entry& entry) const {
   std::optional<Sendable> out = read(entry);
   if (!out || out->record.delta.size() < node_.clears.huge_bytes_min || out->outcome) return out;
   const ConditionalWrites::Pending* pending = conditional_.find_pending(entry.dot);
-  const Bytes* held = pending != nullptr ? &pending->delta : data_.unfinished_merge().update.get();
+  const SharedBytes held = pending != nullptr ? pending->delta : data_.unfinished_merge().update;
   DeltaRecord& record = out->record;
-  if (held == nullptr || *held != record.delta || !record.sum_before.empty()) return out;
+  if (BytesView(held) != record.delta || !record.sum_before.empty()) return out;
   out->request_id = std::make_unique<Bytes>(record.request_id);
   record.request_id = *out->request_id;
-  record.delta = *held;
+  record.delta = held;
   Bytes().swap(out->record_bytes);
   return out;
 }

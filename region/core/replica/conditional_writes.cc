@@ -11,7 +11,7 @@ namespace atolldb::region {
 ConditionalWrites::Pending ConditionalWrites::Pending::copy_of(const Epoch& epoch, const PlainWrite& write) {
   return {.key = Key(write.key),
           .stamp = write.stamp,
-          .delta = Bytes(write.delta),
+          .delta = SharedBytes::copy_of(write.delta),
           .epoch = epoch,
           .verdict = write.verdict,
           .judged = epoch,

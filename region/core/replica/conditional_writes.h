@@ -14,6 +14,7 @@
 
 #include "crdt/base/ids.h"
 #include "crdt/base/placement.h"
+#include "crdt/base/shared_bytes.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
 #include "crdt/types/strings/plain_set.h"
@@ -29,7 +30,7 @@ class ConditionalWrites {
     Key key;
     Entry entry() const { return {stamp, receipts, delta, epoch, verdict, judged}; }
     crdt::Hlc stamp;
-    Bytes delta;
+    SharedBytes delta;
     Epoch epoch;
     Verdict verdict{};
     Epoch judged;             // the epoch that decided whether the write takes effect

@@ -45,6 +45,14 @@ bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending
 bool has_room_to_apply(const NodeState& node) {
   return canary("full_disk_keeps_pending") ? node.store.has_room() : node.store.has_reserve();
 }
+
+// Turns the batch's only record into its shared record, and returns the update within that record.
+SharedBytes share_logged_update(storage::Batch& batch) {
+  batch.shared_record = std::move(batch.records.back());
+  batch.records.clear();
+  return batch.shared_record.narrowed_to(
+      std::get<DeltaRecord>(decode_record(batch.shared_record).value()).delta);
+}
 }  // namespace
 
 bool rivals_are_judged() { return !canary("rivals_both_hold"); }
@@ -101,7 +109,11 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   if (!waits && (!data_.ready(delta) || data_.has_half_merged_key(delta) || awaits_steps(entry.delta)))
     return Merged::not_ready;
   if (delta.fold && reset_for_strays(crdt::strays_of(data_.clock(), *delta.fold))) return Merged::damaged;
-  work_.large_updates.note(node_.now.monotonic, delta.rows());
+  const bool is_shared = entry.delta.size() >= node_.clears.huge_bytes_min;
+  const bool may_be_huge = is_shared && crdt::has_packed_items(entry.delta);
+  const size_t rows =
+      std::max(delta.rows(), may_be_huge ? entry.delta.size() / LargeUpdates::kBytesLikeRow : 0);
+  work_.large_updates.note(node_.now.monotonic, rows);
   const bool from_reserve = crdt::only_removes(delta) || (is_held && has_room_to_apply(node_)) ||
                             (waits && is_blocking(node_, *this, entry));
   if (!(from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
@@ -110,8 +122,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
                      entry.delta,  entry.verdict,
                      entry.judged, entry.sum_before};
   if (is_held && canary("verdict_without_epoch")) record.verdict = held->second.verdict;
-  const bool is_huge = entry.delta.size() >= node_.clears.huge_bytes_min &&
-                       delta.rows() >= node_.clears.huge_rows_min && crdt::has_packed_items(entry.delta);
+  const bool is_huge = may_be_huge && rows >= node_.clears.huge_rows_min;
   if (is_huge) node_.host.release_memory();
   storage::Batch batch;
   batch.from_reserve = from_reserve;
@@ -126,16 +137,19 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const bool fresh =
       !is_held && record.verdict == Verdict::none && is_fresh(delta.dot(), record.epoch, record.stamp);
   raise_stamp(entry.stamp);
-  const storage::LogPosition huge_at = is_huge ? log_huge(delta.dot(), batch) : storage::LogPosition();
+  const SharedBytes shared = is_shared ? share_logged_update(batch) : SharedBytes();
   if (!waits) {
     if (is_held) conditional.remove(held);
-    apply(delta, entry.stamp, Receipts::kept_of(entry.request_id, record.verdict), fresh, batch, entry.delta);
+    apply(delta, entry.stamp, Receipts::kept_of(entry.request_id, record.verdict), fresh, batch, entry.delta,
+          shared);
     if (held_.damaged.contains(id)) return Merged::damaged;  // The partition will be reset; store nothing.
   }
   if (canary("feed_indexes_when_logged") && waits && changes.is_on()) changes.add_before_merge(delta, stamp_);
   // The temporary frees the record before a pending write is copied.
-  storage::LogPosition at = journal_.commit(storage::Batch(std::move(batch)));
-  if (is_huge) at = huge_at;
+  const storage::LogPosition at = journal_.commit(storage::Batch(std::move(batch)));
+  if (is_huge)
+    work_.huge_update.note_logged(node_.now.monotonic, {id, delta.dot(), at},
+                                  bytes / node_.clears.huge_bytes_min);
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   if (promises) epochs.note_promise_logged(node_.store.log_end());
   backlog.add({delta.dot(), at, bytes, record.verdict != Verdict::none, 0});
@@ -146,9 +160,9 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
     return !data_.clock().contains(dot) && !conditional.waits(dot);
   };
   if (waits)
-    keep(delta.dot(), {delta.key, record.stamp, Bytes(record.delta), record.epoch, record.verdict,
-                       record.judged, at, any_predecessor(delta, is_unlogged), Bytes(record.request_id),
-                       delta.more_keys(), Bytes(entry.found_items)});
+    keep(delta.dot(), {delta.key, record.stamp, is_shared ? shared : SharedBytes::copy_of(record.delta),
+                       record.epoch, record.verdict, record.judged, at, any_predecessor(delta, is_unlogged),
+                       Bytes(record.request_id), delta.more_keys(), Bytes(entry.found_items)});
   else
     entered_deltas.note(at);
   return Merged::merged;
@@ -235,9 +249,9 @@ void Partition::index_merged(const crdt::SectionView& section, bool fresh, stora
 }
 
 void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
-                      storage::Batch& batch, BytesView encoded) {
+                      storage::Batch& batch, BytesView encoded, const SharedBytes& shared) {
   dirty_ = true;
-  merge_rows(delta, encoded, fresh, batch);
+  merge_rows(delta, encoded, fresh, batch, shared);
   held_.rows.drain(batch);
   const Dot dot = delta.dot();
   request_ids.remember(request_id, dot, batch);
@@ -325,7 +339,7 @@ bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delt
   if (superseded) instead = Receipts::superseded(delta, at->second.receipts);
   request_ids.remember(Receipts::kept_of(at->second.receipts, at->second.verdict), at->first, batch);
   const bool fresh = !superseded && is_still_fresh(*this, at->second, delta);
-  merge_rows(instead ? *instead : delta, instead ? BytesView() : encoded, fresh, batch,
+  merge_rows(instead ? *instead : delta, instead ? BytesView() : encoded, fresh, batch, at->second.delta,
              at->second.found_items);
   backlog.note_journalled(instead ? *instead : delta);
   held_.rows.drain(batch);

@@ -135,7 +135,7 @@ class Partition {
   // Decodes an update for merge(). Of a large update, only some rows are decoded (see Delta::omitted).
   Result<crdt::Delta> decode(BytesView update) const;
   // A large update is merged in steps, and its keys are *half merged* meanwhile. This takes the next step.
-  void merge_on();
+  size_t merge_on();  // Returns the size of the rows that it has stored.
   // Takes all remaining steps of a large merge at once, for the rare readers that cannot wait.
   void finish_merge();
   // Returns whether the request has to wait because it would see a partly merged update.
@@ -336,18 +336,18 @@ class Partition {
   bool follow_epoch(const Epoch& epoch, const crdt::Delta& delta);
   void index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch,
                     bool goes_on = false);
-  // Without the `encoded` delta, these three functions merge all rows at once.
+  // Without the `encoded` delta, these three functions merge all rows at once. If `shared` is not empty, it
+  // has the same bytes, and saves a copy.
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,
-                  BytesView found_items = {});
+                  const SharedBytes& shared = {}, BytesView found_items = {});
   void merge_in_portions(const crdt::Delta& delta, BytesView encoded, bool fresh);
-  storage::LogPosition log_huge(const Dot& dot, storage::Batch& batch);
   storage::Batch take_merge_step();
   Status resume_merge(uint64_t section, uint64_t left);
   Status commit_replayed_merge(storage::Batch&& batch);
   bool may_name_rows(const Actor& own) const;
   bool enter_items(const Dot& dot, BytesView update, BytesView found_items);
   void apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
-             storage::Batch& batch, BytesView encoded = {});
+             storage::Batch& batch, BytesView encoded = {}, const SharedBytes& shared = {});
   bool take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch,
                    BytesView encoded = {});
   void keep(const Dot& dot, ConditionalWrites::Pending&& pending);

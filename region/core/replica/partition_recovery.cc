@@ -115,8 +115,8 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   if (canary("dot_forgotten") && delta->dot().counter % 8 == 0) return ok();
   const Dot dot = delta->dot();
   if (is_pending(record.verdict, record.judged)) {
-    keep(dot, {delta->key, record.stamp, Bytes(record.delta), record.epoch, record.verdict, record.judged, at,
-               true, Bytes(record.request_id), delta->more_keys()});
+    keep(dot, {delta->key, record.stamp, SharedBytes::copy_of(record.delta), record.epoch, record.verdict,
+               record.judged, at, true, Bytes(record.request_id), delta->more_keys()});
   } else {
     if (const auto held = conditional.find(dot); held != conditional.end()) conditional.remove(held);
     storage::Batch batch;
@@ -230,7 +230,7 @@ storage::MetaEncoder Partition::snapshot_state() const {
   state.entered = epochs.entered();
   state.learns_in = learns_in_;
   const crdt::Replica::UnfinishedMerge merge = data_.unfinished_merge();
-  state.is_half_merged = (merge.update != nullptr && checkpoints_respect_merges()) || has_abandoned_merge_;
+  state.is_half_merged = (!merge.update.empty() && checkpoints_respect_merges()) || has_abandoned_merge_;
   state.merged_section = has_abandoned_merge_ ? kAbandonedSection : merge.section;
   state.unmerged_parts = merge.left;
   state.sizes = data_.digests().sizes().image();
@@ -239,7 +239,7 @@ storage::MetaEncoder Partition::snapshot_state() const {
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
   for (const auto& [dot, p] : conditional.pending())
     state.pending.push_back(
-        {dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at.value, p.receipts});
+        {dot, p.key, p.stamp, Bytes(p.delta), p.epoch, p.verdict, p.judged, p.at.value, p.receipts});
   for (const auto& [key, dots] : backlog.journalled.all()) {
     if (backlog.dots().covers(dots)) continue;  // The backlog covers nearly every key.
     if (crdt::DotSet rest = minus(minus(dots, backlog.dots()), backlog.confirmed()); !rest.empty())

@@ -46,7 +46,7 @@ Result<crdt::Delta> Partition::decode(BytesView update) const {
 }
 
 void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,
-                           BytesView found_items) {
+                           const SharedBytes& shared, BytesView found_items) {
   const auto index = [&](const crdt::SectionView& merged, bool goes_on) {
     index_merged(merged, fresh, batch, goes_on);
   };
@@ -67,7 +67,7 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
     if (std::ranges::count(held_.half_merged, id) == 0) held_.half_merged.push_back(id);
     half_merged_is_fresh_ = fresh;
     if (!canary("checkpoint_keeps_earlier_merge")) saved_merge_ = std::min(saved_merge_, SavedMerge::earlier);
-    data_.begin_steps(delta, encoded, index);
+    data_.begin_steps(delta, shared.empty() ? SharedBytes::copy_of(encoded) : shared, index);
   } else if (delta.omitted > 0) {
     merge_in_portions(delta, encoded, fresh);
     if (observer != nullptr) observer->after_merge(*this, false);
@@ -93,14 +93,6 @@ void Partition::merge_in_portions(const crdt::Delta& delta, BytesView encoded, b
     note_dropped_items(node_, id);
 }
 
-// Logs and frees the batch's record before the merge copies the update. The batch then takes the rows.
-storage::LogPosition Partition::log_huge(const Dot& dot, storage::Batch& batch) {
-  const storage::LogPosition at = journal_.commit(std::exchange(batch, {}));
-  batch.continues = true;
-  work_.huge_update.note_logged(node_.now.monotonic, {id, dot, at});
-  return at;
-}
-
 storage::Batch Partition::take_merge_step() {
   storage::Batch batch;
   batch.continues = true;
@@ -112,14 +104,20 @@ storage::Batch Partition::take_merge_step() {
   return batch;
 }
 
-void Partition::merge_on() {
-  if (!data_.is_half_merged()) return;
+size_t Partition::merge_on() {
+  if (!data_.is_half_merged()) return 0;
   storage::Batch batch = take_merge_step();
   if (work_.key_observer != nullptr && !data_.is_half_merged()) work_.key_observer->after_merge(*this, true);
   held_.rows.drain(batch);
   has_abandoned_merge_ = held_.damaged.contains(id);
-  if (has_abandoned_merge_) return data_.abandon_steps();  // The partition is fetched again.
+  if (has_abandoned_merge_) {
+    data_.abandon_steps();  // The partition is fetched again.
+    return 0;
+  }
+  size_t bytes = 0;
+  for (const storage::Batch::Change& row : batch.rows) bytes += row.value ? row.value->size() : 0;
   if (!batch.empty()) journal_.commit(std::move(batch));
+  return bytes;
 }
 
 // Later records of the log may change the update's keys, so a start takes all steps at once.
@@ -141,7 +139,7 @@ void Partition::save_merge(std::vector<storage::Batch::Change>& meta,
       meta.push_back({unfinished_merge_key(id), std::nullopt});
   } else if (std::exchange(saved_merge_, SavedMerge::present) != SavedMerge::present) {
     deferred.push_back(
-        {unfinished_merge_key(id), [update = data_.unfinished_merge().update] { return *update; }});
+        {unfinished_merge_key(id), [update = data_.unfinished_merge().update] { return update; }});
   }
 }
 

@@ -34,7 +34,7 @@ constexpr size_t kSharedReceiptBytesMax = 64U << 10;
 // A request fails after this many restarts because of expiry, since its whole group is waiting by then.
 constexpr uint8_t kExpiriesUntilFailure = 10;
 // An update of this size gets more time for its commit, as if its rows had at most kBytesLikeRow each.
-constexpr size_t kSlowCommitBytesMin = 20U << 20, kBytesLikeRow = 100;
+constexpr size_t kSlowCommitBytesMin = 20U << 20;
 
 constexpr const char* kKeysKeepExpiring =
     "nothing was done: keys kept expiring while the request was changing them; change fewer keys at a time";
@@ -492,7 +492,7 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
   const Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
   if (!encoded) return refuse_all(encoded.error());
   if (encoded->size() >= kSlowCommitBytesMin) {
-    term_.work.large_updates.note(term_.now(), encoded->size() / kBytesLikeRow);
+    term_.work.large_updates.note(term_.now(), encoded->size() / LargeUpdates::kBytesLikeRow);
     for (Finished& one : all) extend_deadline(term_.node, term_.work, one.waiter);
   }
   std::vector<const Request*> writes;

@@ -31,7 +31,8 @@ struct ClearSteps {
   size_t spilled_from_bytes = 2U << 20;  // A partition's snapshot then moves its earlier rows to the store.
   // A sync waits this long for missing followers. Self-healing usually begins after ten minutes.
   Duration sync_postponed_max = Duration::seconds(900);
-  // A packed update is huge if it reaches both sizes (huge_update.h). Its rows extend the timeouts.
+  // A packed update is huge if it reaches both sizes (huge_update.h). Long rows count as several rows, and
+  // all rows extend the timeouts. An update of any kind shares its log record if it reaches the first size.
   size_t huge_bytes_min = 8U << 20, huge_rows_min = 200'000;
 };
 
