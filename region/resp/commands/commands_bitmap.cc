@@ -1,8 +1,7 @@
 // Bitmaps and bit fields. GETBIT and SETBIT use a field of one bit.
 
 #include <algorithm>
-#include <functional>
-#include <map>
+#include <utility>
 
 #include "crdt/bits/bitmap.h"
 #include "crdt/deltas/extent_items.h"
@@ -10,7 +9,9 @@
 #include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_backup.h"
+#include "region/resp/commands/combined_bitmap.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/portions.h"
 
 namespace atolldb::resp {
 namespace {
@@ -134,112 +135,108 @@ void bitpos(Call& call) {
 
 // -- BITOP
 
-// The result of BITOP so far. It holds only the extents that are not all zeros, in their packed form.
-class CombinedBitmap {
- public:
-  size_t bytes() const { return bytes_; }
-  uint64_t length() const { return length_; }
+// Up to this many extents, a source is read and a result is written with one request, which needs no lock.
+constexpr size_t kExtentsAtOnce = 4'096;
 
-  // `source` answers Op::get, or Op::getrange with InExtents.
-  Status add(BytesView operation, const Response& source) {
-    const auto piece = source.values.empty() ? crdt::piece_in_extents(source.value)
-                                             : region::decode_piece(source.values.front());
-    if (!piece) return piece.error();
-    has_extents_ = has_extents_ || !source.values.empty();
-    length_ = std::max(length_, crdt::length_in(piece->items.front()));
-    std::map<uint64_t, Bytes> before = std::exchange(extents_, {});
-    bytes_ = 0;
-    for (const crdt::PieceItem& item : std::span(piece->items).subspan(1)) {
-      crdt::BitPlane bits = take(before, crdt::slot_of_item(item));
-      const crdt::BitPlane other = crdt::plane_in(item);
-      const auto apply = [&](auto combine) {
-        std::ranges::transform(bits.words, other.words, bits.words.begin(), combine);
-      };
-      operation == "and"  ? apply(std::bit_and())
-      : operation == "or" ? apply(std::bit_or())
-                          : apply(std::bit_xor());
-      put(crdt::slot_of_item(item), bits);
-    }
-    if (operation == "and") before.clear();
-    for (const auto& [slot, packed] : before) bytes_ += crdt::kBytesOfExtentItem + packed.size();
-    extents_.merge(before);
-    return check_size();
-  }
+Request read_at_once(const Node& node, BytesView key) {
+  Request read = request_of(node.has_format_15() ? Op::getrange : Op::get, key);
+  region::arg::InExtents::set(read, read.op == Op::getrange);
+  return read;
+}
 
-  Status invert() {
-    std::map<uint64_t, Bytes> before = std::exchange(extents_, {});
-    bytes_ = 0;
-    for (uint64_t at = 0; at < length_ && check_size(); at += crdt::kExtentBytes) {
-      crdt::BitPlane bits = take(before, crdt::slot_at(at));
-      for (uint64_t& word : bits.words) word = ~word;
-      put(crdt::slot_at(at), crdt::BitPlane::of(bits.bytes().substr(0, length_ - at)));
-    }
-    return check_size();
-  }
+// The items of a source that one response has brought.
+struct BitmapPage {
+  crdt::Piece piece;
+  bool is_in_extents = false;
+  Bytes next = {};  // This cursor is empty after the last page.
 
-  // The result is stored in extents if any source is.
-  Request take_write(BytesView key) {
-    Request write = request_of(has_extents_ ? Op::store_extents : length_ > 0 ? Op::set : Op::del, key);
-    if (has_extents_) {
-      crdt::Piece piece{.kind = crdt::Piece::Kind::extents, .items = {crdt::length_item(length_)}};
-      for (auto& [slot, packed] : std::exchange(extents_, {}))
-        piece.items.push_back(crdt::item_in_slot(slot, std::move(packed)));
-      write.args.push_back(region::encode(piece));
-      return write;
-    }
-    write.value.resize(length_);
-    for (const auto& [slot, packed] : std::exchange(extents_, {})) {
-      const uint64_t at = crdt::offset_of_slot(slot);
-      crdt::BitPlane::unpack(packed).bytes().copy(&write.value[at], length_ - at);
-    }
-    return write;
+  static Result<BitmapPage> of(Op read, const Response& response) {
+    Bytes cursor = read == Op::pieces ? response.value : Bytes();
+    if (response.values.empty())
+      return BitmapPage{crdt::piece_in_extents(read == Op::pieces ? BytesView() : BytesView(response.value)),
+                        false, std::move(cursor)};
+    Result<crdt::Piece> found = region::decode_piece(response.values.front());
+    if (!found) return found.error();
+    if (found->kind == crdt::Piece::Kind::extents)
+      return BitmapPage{std::move(*found), true, std::move(cursor)};
+    if (found->kind != crdt::Piece::Kind::string) return {Errc::wrong_type, "the key holds no string"};
+    return BitmapPage{crdt::piece_in_extents(found->items.front().values.front().value)};
   }
-
- private:
-  static crdt::BitPlane take(std::map<uint64_t, Bytes>& extents, uint64_t slot) {
-    const auto found = extents.extract(slot);
-    return found ? crdt::BitPlane::unpack(found.mapped()) : crdt::BitPlane();
-  }
-  void put(uint64_t slot, const crdt::BitPlane& bits) {
-    if (!bits.is_zero())
-      bytes_ +=
-          crdt::kBytesOfExtentItem + extents_.emplace_hint(extents_.end(), slot, bits.pack())->second.size();
-  }
-  Status check_size() const {
-    return bytes_ <= crdt::kPackedStringBytesMax ? ok() : crdt::too_many_extents();
-  }
-
-  std::map<uint64_t, Bytes> extents_;
-  uint64_t length_ = 0;
-  size_t bytes_ = 0;
-  bool has_extents_ = false;
 };
 
-// The sources are read one by one, so any number of large bitmaps needs the memory of two.
+// Replies with the refusal, and returns true, if the result has become too large. `kept` is its reserved
+// memory.
+bool refuse_to_grow(Conversation& c, const CombinedBitmap& result, BytesView source, size_t& kept) {
+  if (result.bytes() > kept) c.keep(result.bytes() - std::exchange(kept, result.bytes()), 0);
+  return result.bytes() > crdt::kPackedStringBytesMax &&
+         c.failed(region::rejected(Errc::too_large,
+                                   region::with_key_named(crdt::too_many_extents().message, source)));
+}
+
+// The sources are read one by one. Pages show one state only under a lock, and portions need a draft, so a
+// command that meets a large bitmap asks to be restarted as a transaction. If the driver cannot do that, the
+// command goes on with one request for each key.
 Routine bitop(Conversation& c, const Node& node) {
+  using enum CombinedBitmap::Operation;
   const Bytes name = lower(c.words[1]);
   if (name != "and" && name != "or" && name != "xor" && name != "not") co_return c.reply.error(kSyntax);
   if (name == "not" && c.words.size() != 4)
     co_return c.reply.error("ERR BITOP NOT must be called with a single source key.");
+  const bool has_draft = c.is_in_group || c.is_buffered;
+  const bool reads_pages = node.has_format_15() && (c.is_in_group || c.words.size() - 3 <= kLockedSourcesMax);
   CombinedBitmap result;
-  for (size_t at = 3, kept = 0; at < c.words.size(); ++at) {
-    Request read = request_of(node.has_format_15() ? Op::getrange : Op::get, c.words[at]);
-    if (read.op == Op::getrange) region::arg::InExtents::set(read, true);
-    const Response source = co_await c.ask(std::move(read));
-    if (c.failed(source)) co_return;
-    Status added = result.add(at == 3 ? "or" : name, source);
-    if (added && name == "not") added = result.invert();
-    if (!added)
-      co_return static_cast<void>(c.failed(
-          region::rejected(added.error().code, region::with_key_named(added.error().message, c.words[at]))));
-    if (result.bytes() > kept) c.keep(result.bytes() - std::exchange(kept, result.bytes()), 0);
-    c.steps += std::max(result.bytes(), region::bytes_of_values(source)) / sizeof(uint64_t);
+  bool has_extents = false;
+  size_t kept = 0;
+  for (size_t at = 3; at < c.words.size(); ++at) {
+    const auto operation = at == 3 || name == "or" ? any : name == "and" ? both : odd;
+    for (Request read = reads_pages ? request_of(Op::pieces, c.words[at]) : read_at_once(node, c.words[at]);
+         ;) {
+      Request sent = read;
+      const Response response = co_await c.ask(std::move(sent));
+      if (c.failed(response)) co_return;
+      Result<BitmapPage> page = BitmapPage::of(read.op, response);
+      if (!page) co_return static_cast<void>(c.failed(region::rejected(page.error())));
+      if (!page->next.empty() && !has_draft) {
+        c.writes_portions |= crdt::length_in(page->piece.items.front()) > kExtentsAtOnce * crdt::kExtentBytes;
+        read = read_at_once(node, c.words[at]);
+        continue;
+      }
+      has_extents |= page->is_in_extents;
+      result.add(operation, page->piece);
+      c.steps += (region::bytes_of_values(response) + crdt::kBytesOfExtentItem * page->piece.items.size()) /
+                 sizeof(uint64_t);
+      if (refuse_to_grow(c, result, c.words[at], kept)) co_return;
+      if (page->next.empty()) break;
+      read.args = {std::move(page->next)};
+    }
+    result.end_source(operation);
   }
-  const auto size = static_cast<int64_t>(result.length());
-  Request store = result.take_write(c.words[2]);
+  for (bool is_complete = name != "not"; !is_complete;) {
+    is_complete = result.invert(kExtentsAtOnce);
+    c.steps += std::min<uint64_t>(result.length(), kExtentsAtOnce * crdt::kExtentBytes) / sizeof(uint64_t);
+    if (refuse_to_grow(c, result, c.words[3], kept)) co_return;
+    if (Request pause = request_of(Op::type, c.words[3]); !is_complete) co_await c.ask(std::move(pause));
+  }
+
+  // The result is stored in extents if any source is.
+  c.writes_portions = has_extents && result.extents() > kExtentsAtOnce;
+  if (Request restart = request_of(Op::type, c.words[3]); c.writes_portions && !has_draft) {
+    co_await c.ask(std::move(restart));
+    c.writes_portions = false;
+  }
+  const size_t portion = c.writes_portions ? crdt::kPieceItemsMax : SIZE_MAX;
+  Request store = request_of(has_extents           ? Op::store_extents
+                             : result.length() > 0 ? Op::set
+                                                   : Op::del,
+                             c.words[2]);
+  if (store.op == Op::set) store.value = result.whole();
   region::arg::SparesExpired::set(store, std::count(c.words.begin() + 3, c.words.end(), c.words[2]) > 0);
-  const Response done = co_await c.ask(std::move(store));
-  if (!c.failed(done)) c.reply.integer(size);
+  do {
+    if (has_extents) store.args.push_back(region::encode(result.take_items(portion)));
+    if (const Response done = co_await c.ask(std::move(store)); c.failed(done)) co_return;
+    store = request_of(Op::add_piece, c.words[2]);
+  } while (has_extents && result.extents() > 0);
+  c.reply.integer(static_cast<int64_t>(result.length()));
 }
 
 uint16_t key_use_of_bitfield(std::span<const BytesView> words) {

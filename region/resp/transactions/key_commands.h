@@ -34,8 +34,9 @@ inline bool combines_keys(const Command& command) {
          !command.has(Command::kScript | Command::kAtOnce | Command::kEachKey);
 }
 // Returns whether a command that combines keys stores its result, which needs a draft if it is large.
-inline bool stores_members(const Command& command) {
-  return command.has(Command::kWrite) && (command.is_in("set") || command.is_in("sorted-set"));
+inline bool stores_combination(const Command& command) {
+  return command.has(Command::kWrite) &&
+         (command.is_in("set") || command.is_in("sorted-set") || command.is_in("bitmap"));
 }
 
 class KeyCommands final : public region::TransactionCommands {
@@ -64,7 +65,8 @@ class KeyCommands final : public region::TransactionCommands {
   Node node_;
   Session session_;
   Prng random_;
-  CommandParser parser_;
+  // An encoded request is one word, which can be longer than the largest value.
+  CommandParser parser_{ParserLimits{.bulk_bytes_max = ParserLimits().command_bytes_max}};
   size_t read_ = 0;  // the bytes of the transaction's commands that have been parsed
   std::array<region::KnownScripts::Source, 4> sources_;  // The calls of a bundle share these sources.
   bool knows_texts_ = false;

@@ -282,7 +282,7 @@ class Planner {
     const bool is_among_others = command.has(Command::kIsolated) ||
                                  std::ranges::any_of(keys, [this](KeyView key) { return needs_hold(key); });
     if (grouping_ != Grouping::without_holds &&
-        (is_among_others || writes_key_at(command, 1) || stores_members(command)))
+        (is_among_others || writes_key_at(command, 1) || stores_combination(command)))
       return add_held(index, keys);
     if (is_among_others)
       refusal_ = {ErrorCode::not_offered,
@@ -296,9 +296,11 @@ class Planner {
   void add_held(uint32_t index, const std::vector<KeyView>& keys) {
     const Command& command = *commands_[index].command;
     const bool renames = command.has(Command::kMoves) && command.has(Command::kIsolated);
-    // The pages of a ZRANGESTORE could miss a member whose score changes.
-    const bool locks_all =
-        command.has(Command::kIsolated) || (command.is_in("sorted-set") && keys.size() == 2);
+    // The pages of a ZRANGESTORE could miss a member whose score changes, and those of a BITOP could show
+    // half of a write.
+    const bool locks_all = command.has(Command::kIsolated) ||
+                           (command.is_in("sorted-set") && keys.size() == 2) ||
+                           (command.is_in("bitmap") && keys.size() - 1 <= kLockedSourcesMax);
     std::map<KeyView, uint32_t, KeyLess> places;  // for each group to lock, its first index in `keys`
     for (uint32_t place = 0; place < keys.size(); ++place)
       if (writes_key_at(command, place) || needs_hold(keys[place]) || locks_all)
