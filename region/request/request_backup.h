@@ -83,6 +83,9 @@ std::optional<crdt::Row> decode_counter(BytesView bytes);
 // If `type` has this argument, it replies with this name for each type whose copies need `pieces` and
 // `add_piece`. Older nodes ignore the argument, and hold no such keys.
 inline constexpr BytesView kCopiedInPieces = "pieces";
+// With that argument, `type` replies with this name for a counter or its copy. Older nodes copy it as a
+// string.
+inline constexpr BytesView kCopiedSum = "sum";
 // Returns a write without a key that adds the piece's items as new values. A list's items are appended.
 Request request_to_add(crdt::Piece&& piece);
 

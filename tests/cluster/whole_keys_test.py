@@ -283,14 +283,12 @@ class WholeKeysTest(FeedTest):
         self.cut()
         for client in (self.eu, self.us):
             for key, text in increments.items():
-                amount = 6 if key == "counter" and client is self.us else 5  # Equal strings would be no conflict.
-                run(client, text.format(amount) + "; RENAME S K", key)
+                run(client, text.format(5) + "; RENAME S K", key)
         self.heal()
         conflicts = self.conflicts()
         for key in increments:
             (conflict,) = conflicts[key]
-            self.assertCountEqual([*numbers(self.eu, key, key), int(conflict["value"])],
-                                  [15, 16 if key == "counter" else 15])
+            self.assertCountEqual([*numbers(self.eu, key, key), int(conflict["value"])], [15, 15])
             self.assertIn("rename a counter in only one", self.cluster.atoll("conflicts", "show", conflict["id"]))
 
 

@@ -9,6 +9,7 @@
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/extent_string.h"
 #include "crdt/rows/row_key.h"
+#include "crdt/types/registers/register.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -400,6 +401,18 @@ Result<Response> read_keys(const NodeState& node, Partition& partition, const Re
   return page_of(node, partition, *from, request.key.database(), arg::PageKeys::of(request));
 }
 
+namespace {
+BytesView type_to_copy(const crdt::Replica& data, KeyView name, crdt::Type type) {
+  if (type == crdt::Type::map || type == crdt::Type::stream) return kCopiedInPieces;
+  if (type != crdt::Type::string) return name_of(type);
+  const crdt::KeyState key(data, name, crdt::KeyState::to_describe);
+  if (crdt::dumped_type(key) == crdt::Type::extents) return kCopiedInPieces;
+  const crdt::Register shown = crdt::register_of(key);
+  const bool is_sum = shown.totals > 0 || (shown.winner != nullptr && shown.winner->is_copied_sum);
+  return is_sum ? kCopiedSum : name_of(type);
+}
+}  // namespace
+
 Response read_type(crdt::Replica& data, const Request& request) {
   Response response;
   std::optional<crdt::KeyState> dated;
@@ -408,11 +421,8 @@ Response read_type(crdt::Replica& data, const Request& request) {
   const crdt::Type type = dated ? dated->type() : data.type(request.key);
   response.found = type != crdt::Type::none;
   if (response.found) response.value = name_of(type);
-  if (!request.args.empty() && request.args.front() == kCopiedInPieces &&
-      (type == crdt::Type::map || type == crdt::Type::stream ||
-       (type == crdt::Type::string &&
-        crdt::dumped_type({data, request.key, crdt::KeyState::to_describe}) == crdt::Type::extents)))
-    response.value = kCopiedInPieces;
+  if (response.found && !request.args.empty() && request.args.front() == kCopiedInPieces)
+    response.value = type_to_copy(data, request.key, type);
   const uint64_t until_ms = dated ? dated->deadline() : crdt::kNever;
   if (until_ms == crdt::kNever) return response;
   response.number = data.ttl_ms(until_ms);

@@ -133,6 +133,7 @@ Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
     Response value = co_await c.ask(request_on(Op::get, source));
     if (c.failed(value)) co_return;
     last.value = std::move(value.value);
+    region::arg::OfCopiedSum::set(last, types[0].value == region::kCopiedSum);
   } else {
     // Even an absent key is deleted, because the pushes after a delete write a whole list (rule 68).
     bool must_delete = true;
