@@ -230,12 +230,14 @@ groups:
         matter. See docs/operations/alerts.md#atollfencesdropped.'
 
   - alert: AtollConflictsOpen
-    expr: atoll_conflicts_open > 0 and sum without (state, type, regions) (increase(atoll_conflicts_total[1h])) > 0
+    expr: (atoll_conflicts_open + atoll_conflicts_lost or atoll_conflicts_open) > 0
+      and sum without (state, type, regions) (increase(atoll_conflicts_total[1h])) > 0
     for: 15m
     labels: {severity: info}
     annotations:
-      summary: 'Node {{ $labels.instance }} has {{ $value }} open conflicts'
-      action: 'Review them with `atoll conflicts`. See docs/operations/alerts.md#atollconflictsopen.'
+      summary: 'Node {{ $labels.instance }} has at least {{ $value }} open or lost conflicts'
+      action: 'Review them with `atoll conflicts`. If several regions append to one string, use a list or a stream.
+        See docs/operations/alerts.md#atollconflictsopen.'
 
   - alert: AtollCertificateEnds
     expr: atoll_certificate_ends_seconds > 0 and atoll_certificate_ends_seconds - time() < 14 * 86400

@@ -436,6 +436,9 @@ void add_node(Families& families, const json& status) {
                    number(status, "slowed"));
   gauge("conflicts_open", "atoll_conflicts_open",
         "Keys and fields with unresolved siblings, in partitions that this node coordinates.");
+  gauge("conflicts_lost", "atoll_conflicts_lost",
+        "Keys and parts of strings with lost values that are neither restored nor dropped, in partitions "
+        "that this node coordinates.");
   families.counter("atoll_conflicts_dropped_total",
                    "Records dropped from the conflict journal because a key's journal was full.",
                    number(status, "conflicts_dropped"));

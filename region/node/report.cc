@@ -250,8 +250,8 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                         const std::string& wait_fault, uint64_t last_backup_ms) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.agreed_time_ms();
-  uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, uncommitted = 0,
-           outbox_entries = 0, outbox_bytes = 0, unserved = 0;
+  uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, conflicts_lost = 0,
+           uncommitted = 0, outbox_entries = 0, outbox_bytes = 0, unserved = 0;
   json why_unserved = json::object(), unserved_partitions = json::array();
   json arrived = json::array(), moving = json::array(), leaving = json::array();
   for (auto& [id, partition] : node.partitions()) {
@@ -265,6 +265,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       if (state.revision.moves())
         (coordinator->ring_change().has_arrived() ? arrived : moving).push_back(raw(id));
       conflicts_open += partition->conflicts.open();
+      conflicts_lost += partition->conflicts.lost();
       if (expired_waiting < kExpiredCountedMax)
         expired_waiting +=
             state.held.deadlines.count_due(id, state.data_time_ms(), kExpiredCountedMax - expired_waiting);
@@ -419,6 +420,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"stream_entries_late", state.held.rows.late_items()},
       {"conflicts_dropped", state.work.counted.conflicts_dropped},
       {"conflicts_open", conflicts_open},
+      {"conflicts_lost", conflicts_lost},
       {"conflicts", conflicts_of(state)},
       {"rows_checked", state.work.counted.rows_checked},
       {"partitions_lost", state.work.counted.partitions_lost},

@@ -8,6 +8,7 @@ tests:
   - {series: 'up{job="atoll",instance="well"}', values: '1x240'}
   - {series: 'atoll_recent_races{instance="well"}', values: '0x240'}
   - {series: 'atoll_conflicts_open{instance="well"}', values: '3x240'}  # These conflicts are old.
+  - {series: 'atoll_conflicts_lost{instance="well"}', values: '3x240'}
   - {series: 'atoll_conflicts_total{instance="well",state="open"}', values: '3x240'}
   - {series: 'atoll_ready{instance="well"}', values: '1x240'}
   - {series: 'atoll_disk_full{instance="well"}', values: '0x240'}
@@ -78,6 +79,9 @@ tests:
   - {series: 'atoll_cache_over_limit_seconds{instance="AtollCacheOverLimit",database="0"}', values: '0+60x90'}
   - {series: 'atoll_fences_dropped_total{instance="AtollFencesDropped",database="0"}', values: '0+1x90'}
   - {series: 'atoll_recent_races{instance="AtollRaces",kind="pop",key="jobs"}', values: '0 1x89'}
+  - {series: 'atoll_conflicts_open{instance="AtollConflictsOpen, lost"}', values: '0x90'}
+  - {series: 'atoll_conflicts_lost{instance="AtollConflictsOpen, lost"}', values: '0 1x89'}
+  - {series: 'atoll_conflicts_total{instance="AtollConflictsOpen, lost",state="lost"}', values: '0 1x89'}
   - {series: 'atoll_conflicts_open{instance="AtollConflictsOpen"}', values: '0 1x89'}
   - {series: 'atoll_conflicts_total{instance="AtollConflictsOpen",state="open"}', values: '0 1x89'}
   - {series: 'atoll_busy_total{instance="AtollBusy"}', values: '0+1x90'}
@@ -126,6 +130,7 @@ tests:
     - {value: 1, labels: '{alertname="AtollFencesDropped",instance="AtollFencesDropped"}'}
     - {value: 1, labels: '{alertname="AtollRaces",instance="AtollRaces"}'}
     - {value: 1, labels: '{alertname="AtollConflictsOpen",instance="AtollConflictsOpen"}'}
+    - {value: 1, labels: '{alertname="AtollConflictsOpen",instance="AtollConflictsOpen, lost"}'}
     - {value: 1, labels: '{alertname="AtollBusy",instance="AtollBusy"}'}
     - {value: 1, labels: '{alertname="AtollCertificateEnds",instance="AtollCertificateEnds"}'}
     - {value: 1, labels: '{alertname="AtollBackupNotFollowing",instance="AtollBackupNotFollowing"}'}

@@ -31,7 +31,8 @@ function groupConflicts(conflicts) {
   /** @type {Map<string, Conflict[]>} */
   const groups = new Map();
   for (const conflict of conflicts) {
-    const place = JSON.stringify([conflict.state !== "open", conflict.database, conflict.key, conflict.field]);
+    const name = conflict.type === "pieces" ? 0 : conflict.field; // The lost parts of a string belong together.
+    const place = JSON.stringify([conflict.state !== "open", conflict.database, conflict.key, name]);
     groups.set(place, [...(groups.get(place) || []), conflict]);
   }
   return [...groups].sort(([a], [b]) => (a < b ? -1 : 1));
@@ -68,7 +69,7 @@ function resolveConflict(conflict, value) {
 /** @param {Conflict} conflict @returns {Child} */
 function placeView({ key, type, field: name }) {
   const what = type.startsWith("score") ? "member" : type === "item" ? "position" : "field";
-  return [nameView(key, "key"), name !== null && [`, ${what} `, nameView(name, what)]];
+  return [nameView(key, "key"), name !== null && type !== "pieces" && [`, ${what} `, nameView(name, what)]];
 }
 
 /** @param {Conflict} conflict */
@@ -79,7 +80,8 @@ function losingView({ type, value, value_bytes }) {
 }
 
 /** @param {Conflict} conflict */
-function winningView({ shown, shown_bytes, shown_time_ms, shown_type }) {
+function winningView({ type, shown, shown_bytes, shown_time_ms, shown_type }) {
+  if (type === "pieces") return h("p.muted", null, "Open the key to see it.");
   if (shown_bytes || shown_time_ms) return valueView(shown, shown_bytes);
   return h("p.muted", null, shown_type ? `A ${typeText(shown_type)}. Open the key to see it.` : "No value");
 }
@@ -175,7 +177,7 @@ function conflictView([place, group]) {
     writes = may("write", first.key);
   const losers = group.map((conflict) => {
     /** @type {Record<string, string>} */
-    const names = { element: "member", score: "score", item: "item" };
+    const names = { element: "member", score: "score", item: "item", pieces: "part of a string" };
     const kind = conflict.type.endsWith("sum") ? "increments" : names[conflict.type] || "value";
     return sideView(
       isOpen ? badge(`Losing ${kind}`, "warning") : badge(`Overwritten ${kind}`, "failure"),

@@ -106,11 +106,11 @@ function linksOf(cluster) {
  * Every region counts the same conflicts, so their counts must not be added.
  * @param {Cluster} cluster
  */
-function openConflicts(cluster) {
+function countConflicts(cluster) {
   return Math.max(
     0,
     ...cluster.regions.map((region) =>
-      sum(reportsOf(nodesOf(cluster, region.name)).map((report) => report.conflicts_open)),
+      sum(reportsOf(nodesOf(cluster, region.name)).map((one) => one.conflicts_open + (one.conflicts_lost || 0))),
     ),
   );
 }

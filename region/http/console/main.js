@@ -141,7 +141,7 @@ function userView(me) {
 function headerView() {
   const me = asksForPassword ? null : session.me,
     cluster = me && clusterState.data;
-  const conflicts = cluster ? openConflicts(cluster) : 0;
+  const conflicts = cluster ? countConflicts(cluster) : 0;
   const tabs = [...SCREENS].map(([name, screen]) =>
     h(
       "a",
@@ -149,7 +149,7 @@ function headerView() {
       screen.title,
       screen === conflictsScreen &&
         conflicts > 0 &&
-        h("span.badge.warning", { title: "open conflicts" }, countText(conflicts)),
+        h("span.badge.warning", { title: "open and lost conflicts" }, countText(conflicts)),
     ),
   );
   return h(

@@ -38,6 +38,7 @@ type NodeReport = {
   moving: number[];
   leaving_partitions: number[];
   conflicts_open: number;
+  conflicts_lost?: number;
   outbox_entries: number;
   outbox_bytes: number;
   memtable_bytes: number;

@@ -100,6 +100,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::warning, find_healing(topology, nodes));
   add(Severity::note, find_catching_up(nodes));
   add(Severity::note, find_open_conflicts(nodes));
+  add(Severity::note, find_lost_conflicts(nodes));
   add(Severity::note, find_away_from_home(survey));
   add(Severity::note, find_orders(nodes, forwarders_of(survey)));
   add(Severity::note, find_compactions(nodes));

@@ -37,6 +37,21 @@ uint64_t highest_of(const CountsByRegion& counts) {
   return highest;
 }
 
+uint64_t highest_regional_sum(const Reports& nodes, const char* field) {
+  CountsByRegion counts;
+  for (const Json& node : nodes) counts[node.value("region", "")] += node.value(field, uint64_t{0});
+  return highest_of(counts);
+}
+
+// Nodes know only the types of the conflicts that have arisen since they started.
+bool may_have_lost_strings(const Reports& nodes) {
+  std::set<std::string> types;
+  for (const Json& node : nodes)
+    for (const Json& kind : node.value("conflicts", Json::array()))
+      if (kind.value("state", "") == "lost") types.insert(kind.value("type", ""));
+  return types.empty() || types.contains("string");
+}
+
 struct RaceSum {
   Json race;
   CountsByRegion counts;
@@ -100,17 +115,25 @@ Lines find_races(const Reports& nodes) {
   return lines;
 }
 
-uint64_t open_conflicts(const Reports& nodes) {
-  CountsByRegion counts;
-  for (const Json& node : nodes)
-    counts[node.value("region", "")] += node.value("conflicts_open", uint64_t{0});
-  return highest_of(counts);
-}
+uint64_t open_conflicts(const Reports& nodes) { return highest_regional_sum(nodes, "conflicts_open"); }
+uint64_t lost_conflicts(const Reports& nodes) { return highest_regional_sum(nodes, "conflicts_lost"); }
 
 Lines find_open_conflicts(const Reports& nodes) {
   const uint64_t open = open_conflicts(nodes);
   if (open == 0) return {};
   return {"concurrent writes have left " + counted(open, "open conflict") + "; see `atoll conflicts`"};
+}
+
+Lines find_lost_conflicts(const Reports& nodes) {
+  const uint64_t lost = lost_conflicts(nodes);
+  if (lost == 0) return {};
+  Lines lines{"concurrent writes have left at least " + counted(lost, "lost value") +
+              "; see `atoll conflicts --lost`, and end this remark with `atoll conflicts drop`"};
+  if (may_have_lost_strings(nodes))
+    lines.emplace_back(
+        "  if several regions APPEND to one string, such as a log, use a list (RPUSH) or a stream (XADD), "
+        "which keep the entries of all regions");
+  return lines;
 }
 
 // This function runs in the event loop, so it parses only a status that has races.

@@ -59,7 +59,7 @@ const char* why_shown(const ConflictEntry& entry) {
   return "A key shows the first of its types in the order string, set, map, zset, list";
 }
 
-// A copy of a counter is a plain number, so the conflict does not tell whether its values are such copies.
+// A listed conflict does not tell whether its values are copies of a counter.
 const char* note_on_copied_counters(const ConflictEntry& entry) {
   if (entry.what != Hidden::value || entry.item_of >= crdt::Type::list || !Decimal::parse(entry.value))
     return "";
@@ -81,9 +81,9 @@ std::string story_of_open(const Revision& cluster, const ConflictEntry& entry) {
 
 std::string story_of_lost(const Revision& cluster, const ConflictEntry& entry) {
   if (entry.item_of == crdt::Type::extents)
-    return "These are pieces of a string, as OFFSET:SIZE:BYTES and a final length. Another write has "
-           "replaced\n"
-           "these pieces, or has ended the string. A restore writes the pieces into the present string.\n";
+    return "These are bytes of a string, as OFFSET:SIZE:BYTES and a final length. They have lost against a\n"
+           "concurrent write or delete. A restore writes the bytes into the present string.\n"
+           "If several regions append to this key, use a list or a stream, which keep all entries.\n";
   std::set<std::string> by;
   for (const Dot& dot : entry.by) by.insert(cluster.region_name_of(dot.actor.node));
   const std::string loser = cluster.region_name_of(entry.dot.actor.node), winners = names_text(by);

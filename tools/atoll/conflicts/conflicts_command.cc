@@ -156,7 +156,7 @@ void print_table(const Revision& names, const std::vector<ConflictEntry>& entrie
   Table table({{"id"}, {"state"}, {"type"}, {"when"}, {"regions"}, {"key"}, {"shown"}, {"not shown"}});
   for (const ConflictEntry& entry : entries) {
     std::string key = shell_word(entry.key.bytes());
-    if (entry.in_field) key += " " + shell_word(entry.field);
+    if (entry.in_field && entry.item_of != crdt::Type::extents) key += " " + shell_word(entry.field);
     key += database_option(entry.key.database());
     table.add({entry.id, entry.lost ? "lost" : "open", kind_of(entry), time_of(entry.wall_ms),
                names_text(regions_of(names, entry)), cut(key, rest), cut(shown_cell(entry), rest),

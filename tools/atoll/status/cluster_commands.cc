@@ -204,6 +204,7 @@ int run_status(const Globals& globals) {
                       {"differences", diagnosis::find_lasting_differences(nodes)},
                       {"races", diagnosis::recent_races(nodes)},
                       {"conflicts_open", diagnosis::open_conflicts(nodes)},
+                      {"conflicts_lost", diagnosis::lost_conflicts(nodes)},
                       {"nodes", nodes}}
                      .dump()
               << "\n";
