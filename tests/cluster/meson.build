@@ -158,6 +158,11 @@ test('cluster pieces', python, args: [files('pieces_test.py')], env: cluster_env
 test('cluster pieces, full size', python, args: [files('pieces_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root(), 'ATOLL_CLUSTER_LONG': '1'},
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
+test('cluster long strings', python, args: [files('long_strings_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster long strings, full size', python, args: [files('long_strings_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 test('cluster bits', python, args: [files('bits_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster bits, full size', python, args: [files('bits_test.py')],

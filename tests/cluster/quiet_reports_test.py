@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Equal strings and caches leave no conflicts, and the many keys of one use do not hide other keys in a report."""
+"""Reports name every loss, but neither equal strings nor caches, and the many keys of one use hide no other keys."""
 
 import json
 from typing import Any
@@ -49,6 +49,32 @@ class QuietReports(ClusterTest):
         self.assertEqual(self.conflicts(), (1, 0))
         self.run_in("eu-1", ["DEL a", "SET b next", "FLUSHALL"])
         self.assertEqual(self.conflicts(), (0, 1))
+
+    def test_regions_append_to_logs_and_the_loss_is_reported_until_it_is_dropped(self) -> None:
+        for key, size in ("long", 10_000), ("short", 10):
+            self.run_in("eu-1", [f"APPEND {key} " + "x" * size])
+            self.cluster.atoll("digest", "--wait", "60")
+            self.run_apart([f"APPEND {key} NODE"])
+            self.run_in("eu-1", [f"APPEND {key} next"])
+            self.assertRegex(self.cluster.atoll("status"), r"lost value.*conflicts drop.*\n.* a list .* a stream")
+            metrics = self.cluster.metrics("eu-1")
+            self.assertGreater(metrics["atoll_conflicts_lost"], 0)
+            self.assertEqual({name.split('"')[3] for name, count in metrics.items()
+                              if name.startswith("atoll_conflicts_total") and count}, {"string"})
+            self.cluster.atoll("digest", "--wait", "60")
+            self.cluster.kill("eu-1")
+            self.cluster.start("eu-1")
+            self.clients["eu-1"] = self.enterContext(Client(self.cluster.port("eu-1")))
+            wait_until("the loss outlives a restart", lambda: self.cluster.status("eu-1")["conflicts_lost"] > 0)
+            self.cluster.run("conflicts", "drop", "--prefix", key, "--yes", "-t", self.cluster.topology)
+            wait_until("the report ends", lambda: "conflict" not in self.cluster.atoll("status", check=False))
+
+    def test_regions_copy_equal_sums_and_only_copies_of_plain_numbers_agree(self) -> None:
+        self.run_apart(["INCRBY a 5", "COPY a copy", "MOVE a 1", "INCRBYFLOAT {t}a 0.5", "EXPIRE {t}a 600", "MULTI",
+                        "SET {t}b 1", "RENAME {t}a {t}b", "RENAME {t}b {t}c", "EXEC", "SET n 5", "RENAME n plain"])
+        self.assertEqual(self.conflicts(), (3, 0))
+        self.run_apart(["SET copy 5"])
+        self.assertEqual(self.conflicts(), (2, 1))
 
     def test_a_database_is_a_cache_for_a_while_and_has_no_conflicts_meanwhile(self) -> None:
         self.run_apart(["SET before NODE"])

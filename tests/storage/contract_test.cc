@@ -50,6 +50,22 @@ TEST_CASE("store: an erased row, gone above and below a checkpoint", "[storage][
   CHECK(all_rows(store).empty());
 }
 
+TEST_CASE("store: shared records among others, readable at once and after a restart", "[storage][contract]") {
+  auto harness = make_harness(EACH_STORE);
+  harness->recover();
+  std::vector<std::pair<LogPosition, Bytes>> logged;
+  for (const size_t size : {1, 8, 0, 70'001, 4'096, 0}) {
+    const std::vector<Bytes> records{Bytes(size % 7, 'r'), Bytes(size, 's')};
+    const auto positions = harness->store().commit({.records = {records[0]}, .shared_record = records[1]});
+    REQUIRE(positions.value().size() == (size > 0 ? 2U : 1U));
+    for (size_t i = 0; i < positions->size(); ++i) logged.emplace_back((*positions)[i], records[i]);
+  }
+  for (const auto& [at, record] : logged) CHECK((harness->store().read_log(at).value() == record));
+  harness->sync();
+  harness->reopen();
+  CHECK((harness->recover().applied == logged));
+}
+
 TEST_CASE("store: a record, durable when poll says so and there after a restart", "[storage][contract]") {
   auto harness = make_harness(EACH_STORE);
   harness->recover();

@@ -240,12 +240,17 @@ void Partition::index_merged(const crdt::SectionView& section, bool fresh, stora
   // With slots, a sync's deltas can bring back an overwritten value until the next delta removes it again.
   const bool may_be_transient = staging.is_merging() && node_.topology.placement.by_slots;
   for (const crdt::RowName& place : places)
-    if (place.tag != crdt::RowTag::journal && !may_be_transient)
-      for (const crdt::Conflict& open : crdt::conflicts_at(data_, section.key, place))
-        work_.counted.conflicts.add(open, region_of);
+    if (place.tag != crdt::RowTag::journal && !may_be_transient) count_conflicts_at(section.key, place);
   for (const crdt::Conflict& lost : crdt::written_down(section.parts))
-    if (lost.row != crdt::RowTag::extent)
-      work_.counted.conflicts.add(lost, region_of);  // The first loop has counted lost extents.
+    work_.counted.conflicts.add(lost, region_of);
+}
+
+// Like a sibling, a losing change of a string counts as open first, and as lost when it enters the journal.
+void Partition::count_conflicts_at(KeyView key, const crdt::RowName& place) {
+  for (crdt::Conflict& found : crdt::conflicts_at(data_, key, place)) {
+    found.lost = place.tag == crdt::RowTag::journal;
+    work_.counted.conflicts.add(found, [this](NodeNumber node) { return node_.region_of(node); });
+  }
 }
 
 void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
@@ -351,9 +356,7 @@ bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delt
 size_t Partition::index_conflicts(size_t rows_max) {
   storage::Batch batch;
   const auto count = [this](KeyView key, const crdt::RowName& place) {
-    if (coordinator_ == nullptr) return;
-    for (const crdt::Conflict& found : crdt::conflicts_at(data_, key, place))
-      work_.counted.conflicts.add(found, [this](NodeNumber node) { return node_.region_of(node); });
+    if (coordinator_ != nullptr) count_conflicts_at(key, place);
   };
   const size_t looked_at = conflicts.build(node_.own.start, rows_max, batch, count);
   if (!batch.empty()) journal_.commit(std::move(batch));

@@ -336,6 +336,7 @@ class Partition {
   bool follow_epoch(const Epoch& epoch, const crdt::Delta& delta);
   void index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch,
                     bool goes_on = false);
+  void count_conflicts_at(KeyView key, const crdt::RowName& place);
   // Without the `encoded` delta, these three functions merge all rows at once. If `shared` is not empty, it
   // has the same bytes, and saves a copy.
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,

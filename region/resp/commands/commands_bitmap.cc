@@ -159,7 +159,8 @@ struct BitmapPage {
     if (!found) return found.error();
     if (found->kind == crdt::Piece::Kind::extents)
       return BitmapPage{std::move(*found), true, std::move(cursor)};
-    if (found->kind != crdt::Piece::Kind::string) return {Errc::wrong_type, "the key holds no string"};
+    if (found->kind != crdt::Piece::Kind::string)
+      return {Errc::wrong_type, "Operation against a key holding the wrong kind of value"};
     return BitmapPage{crdt::piece_in_extents(found->items.front().values.front().value)};
   }
 };

@@ -47,8 +47,7 @@ uint64_t highest_regional_sum(const Reports& nodes, const char* field) {
 bool may_have_lost_strings(const Reports& nodes) {
   std::set<std::string> types;
   for (const Json& node : nodes)
-    for (const Json& kind : node.value("conflicts", Json::array()))
-      if (kind.value("state", "") == "lost") types.insert(kind.value("type", ""));
+    for (const Json& kind : node.value("conflicts", Json::array())) types.insert(kind.value("type", ""));
   return types.empty() || types.contains("string");
 }
 

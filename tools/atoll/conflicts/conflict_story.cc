@@ -79,11 +79,18 @@ std::string story_of_open(const Revision& cluster, const ConflictEntry& entry) {
          std::string(width - loser.size(), ' ') + "  --o--'    this conflict\n";
 }
 
+const char* story_of_lost_bytes(BytesView value) {
+  if (value.starts_with('+') || value.starts_with("...,+"))
+    return "These appended bytes, shown as +OFFSET:SIZE:BYTES, have lost against a concurrent write or "
+           "delete.\n"
+           "A restore appends them to the present string. If several regions append to this key, use a list\n"
+           "or a stream, which keep the entries of all regions.\n";
+  return "These parts of a string, shown as OFFSET:SIZE:BYTES or bBIT:WIDTH:BITS, have lost against a\n"
+         "concurrent write or delete. A restore writes them into the present string.\n";
+}
+
 std::string story_of_lost(const Revision& cluster, const ConflictEntry& entry) {
-  if (entry.item_of == crdt::Type::extents)
-    return "These are bytes of a string, as OFFSET:SIZE:BYTES and a final length. They have lost against a\n"
-           "concurrent write or delete. A restore writes the bytes into the present string.\n"
-           "If several regions append to this key, use a list or a stream, which keep all entries.\n";
+  if (entry.item_of == crdt::Type::extents) return story_of_lost_bytes(entry.value);
   std::set<std::string> by;
   for (const Dot& dot : entry.by) by.insert(cluster.region_name_of(dot.actor.node));
   const std::string loser = cluster.region_name_of(entry.dot.actor.node), winners = names_text(by);
