@@ -74,7 +74,7 @@ test('cluster region kill, 50 rounds', python,
 
 # These tests first build their releases from the project's history.
 foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04', '0.5.0': 'From05', '0.6.0': 'From06',
-                         '0.6.0, stretched': 'StretchedFrom06'}
+                         '0.6.0, stretched': 'StretchedFrom06', '0.6.0, strings': 'StringsFrom06'}
   test('cluster upgrade from ' + release, python,
     args: [files('upgrade_test.py'), name],
     env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
@@ -163,6 +163,12 @@ test('cluster long strings', python, args: [files('long_strings_test.py')], env:
 test('cluster long strings, full size', python, args: [files('long_strings_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+foreach name : ['merges', 'pairs']
+  test('cluster string ' + name, python, args: [files('string_' + name + '_test.py')], env: cluster_environment,
+    depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+endforeach
+test('cluster string pairs, full size', python, args: [files('string_pairs_test.py'), '--long'], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 test('cluster bits', python, args: [files('bits_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster bits, full size', python, args: [files('bits_test.py')],

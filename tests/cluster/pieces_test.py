@@ -2,11 +2,9 @@
 """Strings in pieces: their commands against Valkey, their costs, their way through files and the change feed, and
 concurrent writes over a real cut between two regions (rule 84)."""
 
-import base64
 import json
 import os
 import random
-import re
 import subprocess
 import time
 
@@ -16,6 +14,7 @@ from cluster import ATOLL, LONG_RUN, Cluster, insist, long_only, main, wait_unti
 from imports import Follower
 from redis_server import Reference, agrees
 from resp_client import Client
+from string_races import await_cleanup, let_time_pass
 from upgrade_test import RELEASE_0_5, build_release
 
 LAST_BIT = (1 << 32) - 1 if LONG_RUN else (17 << 23) - 1
@@ -267,9 +266,8 @@ class Pieces(BackupTest):
 
     def test_an_exported_string_has_its_siblings_and_its_latest_timestamp(self):
         eu, us = self.start("eu,us")
-        eu.call("APPEND", "log", "x" * 6000)
-        self.cluster.atoll("digest", "--wait", "100")
         self.cluster.cut("eu", "us")
+        eu.call("APPEND", "log", "x" * 6000)
         us.call("SET", "log", "loser")
         for _ in range(20):
             eu.call("SETRANGE", "log", 6000, "y")
@@ -320,27 +318,26 @@ class Pieces(BackupTest):
             old_tool(*words, "--yes")
             self.assertEqual(client.call("GET", "log"), whole)
 
-    @long_only
-    def test_a_replaced_string_takes_bounded_space_and_survives_in_an_absent_region(self):
+    def test_the_feed_shows_what_a_merge_hides_and_no_fold(self):
         eu, us = self.start("eu,us")
-
-        def stored():
-            return max(map(int, re.findall(r"stored pieces: (\d+)", self.cluster.run(
-                "inspect", "log", "-t", self.cluster.topology, check=False).stdout)))
-
-        eu.call("APPEND", "log", "x" * 10240)
+        pipeline(eu, [["APPEND", "table", "x" * 6000], ["SETBIT", "bits", 1, 1], ["SETBIT", "bits", 70_000, 1]])
         self.cluster.atoll("digest", "--wait", "100")
         self.cluster.cut("eu", "us")
-        for _ in range(20):
-            pipeline(eu, [["DEL", "log"], ["APPEND", "log", "y" * 10240]])
-        eu.call("FLUSHALL")
-        wait_until("six strings are left", lambda: stored() == 60)
-        self.assertEqual((eu.call("DBSIZE"), self.changes("--pieces")), (0, []))
-        us.call("APPEND", "log", "!")
+        pipeline(eu, [["SETRANGE", "table", 500, "loser" * 900], ["DEL", "bits"]])
+        self.tool("backup", "--to", self.path("backup"))
+        let_time_pass(eu, us)
+        pipeline(us, [["SETRANGE", "table", 3000, "winner"], ["SETBIT", "bits", 50_000, 1]])
         self.cluster.heal()
-        wait_until("one string is left", lambda: stored() == 11)
-        self.assertEqual(eu.call("GET", "log"), b"x" * 10240 + b"!")
-        self.assertEqual([(one["event"], len(one["items"])) for one in self.changes("--pieces")], [("put", 12)])
+        self.cluster.atoll("digest", "--wait", "100")
+        self.assertIn(b"change feed", self.tool("backup", "--to", self.path("backup")))
+        self.changes("--pieces")
+        eu.call("WATCH", "table")
+        await_cleanup(self.cluster, ["table", "bits"])
+        self.assertEqual((pipeline(eu, [["MULTI"], ["EXEC"]])[-1], self.changes("--pieces")), ([], []))
+        eu.call("FLUSHALL")
+        self.tool("restore", self.path("backup"), "--yes")
+        self.assertEqual(eu.call("MGET", "table", "bits"),
+                         [b"x" * 3000 + b"winner" + b"x" * 2994, bytes(6250) + b"\x80"])
 
     def test_concurrent_changes_merge_or_are_listed(self):
         eu, us = self.start("eu,us")
@@ -354,21 +351,22 @@ class Pieces(BackupTest):
         self.assertEqual(conflicts(), {})
         self.cluster.cut("eu", "us")
         for number, client in enumerate((eu, us)):
+            let_time_pass(eu, us)
             pipeline(client, [["SETBIT", "users", user, 1] for user in range(number, 200, 2)])
             pipeline(client, [["SETBIT", "old", number, 0], ["SETBIT", "old", 4 + number, 1],
-                              ["APPEND", "log", ["eu", "from us"][number]],
+                              ["APPEND", "log", ["from eu", "us"][number]],
                               [["DEL", "gone"], ["SETBIT", "gone", 7, 1]][number]])
         self.cluster.heal()
         ids = conflicts()
         self.assertEqual(set(ids), {"log"})
         for client in (eu, us):
             self.assertEqual(pipeline(client, [["BITCOUNT", "users"], ["GET", "old"], ["GET", "gone"], ["DBSIZE"],
-                                               ["GETRANGE", "log", len(TEXT), -1]]), [200, b"\x3c", b"A", 4, b"eu"])
+                                               ["GETRANGE", "log", len(TEXT), -1]]), [200, b"\x3c", b"\1", 4, b"us"])
         self.tool("backup", "--to", self.path("backup"))
         for source in ([], ["--from", self.path("backup")]):
             lines = [json.loads(line) for line in self.tool("export", "--prefix", "log", *source).splitlines()]
             self.assertEqual([one.get("state") for one in lines], [None, "lost"])
-            self.assertIn(b"from us", base64.b64decode(lines[1]["value"]["base64"]))
+            self.assertIn("from eu", lines[1]["value"])
         self.cluster.atoll("conflicts", "drop", "--yes", ids["log"])
         self.assertEqual(conflicts(), {})
 

@@ -5,13 +5,18 @@ A release is built from the project's history, which takes minutes, and is kept 
 ATOLL_RELEASE (0.3.0) and ATOLL_RELEASE_0_4 to ATOLL_RELEASE_0_6 name the `atoll` of a build that exists already."""
 
 import os
+import random
 import shutil
 import subprocess
 from pathlib import Path
 
-from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
+from backups import pipeline
+from cluster import ATOLL, Cluster, ClusterTest, insist, main, wait_until
 from continuous_backup_test import FollowerTest, now_ms
 from resp_client import Client, Error
+from string_oracle import KEY, append, increment, set_bit, set_range
+from string_pairs_test import all_races, run_races
+from string_races import await_cleanup, await_newest_format, await_second_region, losing_values, stored_pieces
 from upgrade_programs import Counting, Expiring, Program, Queueing, Ranking, Streaming, await_progress
 
 RELEASE, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6 = "4c28141", "6e10b7d8", "223cec8c", "ed3acfc3"
@@ -290,6 +295,70 @@ class From06(Upgrade, ClusterTest):
 class StretchedFrom06(From06):
     layout = {"sites": "eu,us,ap", "nodes": [2, 2, 1]}
     order = ("us-1", "eu-1", "ap-1", "us-2", "eu-2")
+
+
+class StringsFrom06(ClusterTest):
+    """The release merges every pair of commands on strings. A stopped region makes it keep the deleted pieces, too."""
+
+    def connect(self, node: str) -> Client:
+        client = self.enterContext(Client(self.cluster.port(node)))
+        insist(client, "DBSIZE")
+        return client
+
+    def upgrade(self, node: str) -> Client:
+        self.cluster.program = ATOLL
+        self.cluster.kill(node)
+        self.cluster.start(node)
+        return self.connect(node)
+
+    def check(self, *clients: Client) -> None:
+        for client in clients:
+            found = pipeline(client, [("GET", key) for key in self.values])
+            self.assertEqual([key for key, value in zip(self.values, found) if value != self.values[key]][:20], [])
+            self.assertEqual(sorted(set(losing_values(client)) ^ self.in_conflict)[:20], [])
+
+    def change(self, client: Client, keys: list[str]) -> None:
+        commands = [append(b"more"), set_bit(3), set_range(1020, b"changed"), increment(16, 8184), set_bit(0, 0),
+                    set_range(14_000, b"far"), append(b"long" * 600)]
+        lines = []
+        for key in keys:
+            command = self.dice.choice(commands)
+            lines += [[key if word == KEY else word for word in line] for line in command.lines]
+            self.values[key] = command.apply(self.values[key])
+        pipeline(client, lines)
+        await_second_region(client)
+
+    def test_strings_read_the_same_and_can_be_changed_throughout_g14(self) -> None:
+        release, races = os.environ.get("ATOLL_RELEASE_0_6") or build_release(RELEASE_0_6), all_races()
+        self.cluster = self.enterContext(Cluster(regions="eu,us,ap", nodes=1, partitions=4, program=release))
+        self.dice, keys = random.Random(1), [race.key for race in races]
+        eu, us = self.connect("eu-1"), self.connect("us-1")
+        for client in (eu, us):
+            wait_until("the release stores pieces", lambda: client.call("SETBIT", "probe", 1 << 30, 0) == 0)
+        run_races(self.cluster, [eu, us], races)
+        self.values = dict(zip(keys, pipeline(eu, [("GET", key) for key in keys])))
+        self.in_conflict = set(losing_values(eu))
+        deleted = [key for key in keys if self.values[key] is None]
+        self.assertTrue(self.in_conflict and stored_pieces(self.cluster, deleted[-1]))
+
+        eu = self.upgrade("eu-1")
+        self.check(eu)
+        for client in (eu, us, eu):
+            self.change(client, keys[::3])
+        self.check(eu, us)
+        us = self.upgrade("us-1")
+        self.cluster.start("ap")
+        await_newest_format(self.cluster)
+        self.cluster.atoll("digest", "--wait", "200")
+        for key in deleted:
+            wait_until(f"{key} is collected", lambda: self.values[key] or not stored_pieces(self.cluster, key))
+        self.check(us)
+        for client in (us, eu):
+            self.change(client, keys)
+            self.cluster.atoll("digest", "--wait", "200")
+            self.check(client)
+        await_cleanup(self.cluster, keys[::11])
+        self.check(self.connect("ap-1"))
 
 
 if __name__ == "__main__":
