@@ -14,7 +14,7 @@ from backups import pipeline
 from cluster import ATOLL, Cluster, ClusterTest, insist, main, wait_until
 from continuous_backup_test import FollowerTest, now_ms
 from resp_client import Client, Error
-from string_oracle import KEY, append, increment, set_bit, set_range
+from string_oracle import KEY, Kind, append, increment, set_bit, set_range
 from string_pairs_test import all_races, run_races
 from string_races import await_cleanup, await_newest_format, await_second_region, losing_values, stored_pieces
 from upgrade_programs import Counting, Expiring, Program, Queueing, Ranking, Streaming, await_progress
@@ -329,7 +329,9 @@ class StringsFrom06(ClusterTest):
         await_second_region(client)
 
     def test_strings_read_the_same_and_can_be_changed_throughout_g14(self) -> None:
-        release, races = os.environ.get("ATOLL_RELEASE_0_6") or build_release(RELEASE_0_6), all_races()
+        release = os.environ.get("ATOLL_RELEASE_0_6") or build_release(RELEASE_0_6)
+        # Only the release lists equal values as a conflict.
+        races = [race for race in all_races() if not race.earlier.kind is race.later.kind is Kind.INCREMENT]
         self.cluster = self.enterContext(Cluster(regions="eu,us,ap", nodes=1, partitions=4, program=release))
         self.dice, keys = random.Random(1), [race.key for race in races]
         eu, us = self.connect("eu-1"), self.connect("us-1")

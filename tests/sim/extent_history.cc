@@ -1,8 +1,6 @@
 #include "tests/sim/extent_history.h"
 
 #include <algorithm>
-#include <map>
-#include <set>
 
 #include "tests/sim/extent_regions.h"
 #include "tests/sim/extent_story.h"
@@ -14,11 +12,26 @@ class ExtentHistory : ExtentRegions {
  public:
   using ExtentRegions::ExtentRegions;
 
-  // -- Stories
-
   void reset_meets_bit() {
     race({bit(0)}, {of(Op::del), bit(1)}, {bit(2)});
-    expect(value() == "\xe0" && conflicts().empty(), "a bitmap does not survive a concurrent reset");
+    expect(value() == "\x60" && conflicts().empty(), "a reset does not leave exactly the new bits");
+    run(1, {bit(3), bit(4)});
+    deliver_all();
+    run(0, {set_with_context(0)});
+    run(0, {of(Op::del)});
+    run(1, {bit(7)});
+    settle();
+    expect(value() == "\1" && conflicts().empty(), "replaced bits return");
+    run(1, {bit(3)});
+    deliver_all();
+    Request empty = set_with_context(0);
+    empty.value.clear();
+    run(0, {empty});
+    run(1, {bit(6)});
+    deliver_all();
+    expect(value() == "\2", "bits return after a SET with a context");
+    race({}, {bit(5)}, {bit(5), bit(5, false)});
+    expect(has_bit(5), "clearing a bit undoes a concurrent SETBIT");
     run(1, {of(Op::del)});
     expect(crdt::only_removes(sites_[0].inbox.back()), "a full disk would refuse a delete");
     settle();
@@ -43,69 +56,52 @@ class ExtentHistory : ExtentRegions {
     run(0, {of(Op::append, "gone")});
     run(0, {of(Op::del), member});
     run(0, {of(Op::del)});
-    collect(0);
-    expect(!read(of(Op::type)).found && conflicts().empty(), "a retired string shows");
+    clean_up(0);
+    expect(layers() == 0 && conflicts().empty(), "a delete waits for other regions");
     settle();
-    expect(value() == base_ + "kept", "a change does not survive a concurrent delete");
+    expect(!read(of(Op::type)).found && is_in_conflict("kept") && !is_in_conflict("gone") &&
+               !is_in_conflict(".."),
+           "the conflict of a delete is not the concurrent change");
+    race({bit(0), expire(1000)}, {of(Op::del)}, {bit(1)});
+    expect(value() == "@", "a bit does not survive a delete");
     tick(1000);
-    expect(!read(of(Op::type)).found, "a string loses its TTL when it survives a delete");
+    expect(!read(of(Op::type)).found, "a bit loses its TTL when it survives a delete");
   }
   void set_meets_change() {
-    race({of(Op::append, base_)}, {of(Op::set, "earlier")}, {of(Op::append, "1")});
-    expect(value() == base_ + "1" && is_in_conflict("earlier"), "a later change loses against SET");
-    race({}, {of(Op::append, "2")}, {of(Op::set, "later")});
-    expect(value() == "later" && is_in_conflict(base_ + "12"), "an earlier change is not kept whole");
+    race({of(Op::append, base_)}, {of(Op::set, "earlier")}, {of(Op::append, "one")});
+    expect(value() == "earlier" && is_in_conflict("one"), "a later change brings a replaced string back");
+    race({of(Op::append, base_)}, {of(Op::append, "two")}, {of(Op::set, "later")});
+    expect(value() == "later" && is_in_conflict("two") && extent_rows() == 0,
+           "an earlier change is not kept");
   }
-  void retired_strings_are_bounded() {
+  void replaced_strings_go_at_once() {
     race({of(Op::append, base_)}, {}, {});
-    for (const bool collects : {true, false}) {
-      for (size_t round = 0; round < crdt::kRetiredStringsMax + 2; ++round) {
-        run(0, {of(Op::del), bit(round)});
-        if (collects) collect(0);
-        expect(layers() <= 1 + (collects ? 2 * crdt::kRetiredStringsKept : crdt::kRetiredStringsMax + 1),
-               "retired strings pile up");
-      }
-      run(1, {of(Op::append, "away")});
-      settle();
-      expect(collects ? value() == base_ + "away" : is_in_conflict("awayaway"),
-             "the change of an absent region is lost");
+    for (uint64_t round = 0; round < 40; ++round) {
+      run(0, {round < 20 ? of(Op::del) : of(Op::set, base_)});
+      run(0, {bit(8 * round)});
+      clean_up(0);
+      expect(extent_rows() < 20, "replaced strings pile up while a region is away");
     }
-    sites_[0].data.set_origin({.has_extents = true});
-    run(0, {of(Op::del)});
-    expect(layers() == 0, "a single region retires a string");
-  }
-  void full_disk_meets_change() {
-    race({of(Op::append, Bytes(600'000, '.'))}, {}, {});
-    run(0, {of(Op::del)});
-    collect(0, {}, true);
-    expect(layers() == 0, "a full disk keeps a retired string");
-    run(1, {of(Op::append, "late")});
+    run(1, {of(Op::append, "away")});
     settle();
-    expect(!read(of(Op::type)).found && is_in_conflict("late"),
-           "a change of a dropped string shows, or is not listed");
-    race({of(Op::set, "new")}, {}, {});
-    expect(layers() == 0 && conflicts().size() == 1,
-           "a change of a dropped string does not reach the journal");
+    expect(value().size() == base_.size() && is_in_conflict("away"),
+           "the change of an absent region is lost");
   }
   void append_passes_gap() {
-    race({of(Op::append, base_)}, {}, {});
-    run(0, {of(Op::append, "overtaken" + Bytes(120, '-'))});
-    deliver(1);
-    run(1, {of(Op::append, "early")});
-    overtake(2);
+    overtaking({of(Op::append, base_)}, of(Op::append, "overtaken"), of(Op::append, "early"));
     run(2, {of(Op::append, "!")});
-    settle();
-    expect(is_in_conflict("overtaken"), "the rest of the last extent is not listed");
+    deliver_all();
+    expect(value() == base_ + "!" && is_in_conflict("overtaken") && is_in_conflict("early"),
+           "a run of two regions does not lose together");
     for (const crdt::Conflict& conflict : conflicts()) drop(0, conflict);
-    expect(!is_in_conflict("overtaken"), "the rest of the last extent cannot be dropped");
+    settle();
+    expect(value() == base_ + "!" && conflicts().empty(), "lost appends cannot be dropped");
   }
   void changes_overtake() {
     overtaking({of(Op::set, base_)}, of(Op::append, "1"), of(Op::append, "2"));
     expect(value(2) == base_, "a change that overtakes the conversion hides the value");
     overtaking({}, of(Op::append, base_), of(Op::append, "3"));
     expect(value(2) == base_ + "12", "an APPEND shows before an earlier one");
-    overtaking({}, of(Op::append, base_), of(Op::setrange, "4", 20'000));
-    expect(value(2).find('\0') == Bytes::npos, "padding stands in the place of an APPEND");
     overtaking({of(Op::del)}, bit(0), bit(1));
     run(2, {bit(2)});
     overtaking({}, bit(90'000), bit(50'000));
@@ -126,34 +122,14 @@ class ExtentHistory : ExtentRegions {
     run(2, {of(Op::append, "er")});
     expect(value(2) == "older", "a write beside an early head expires at once");
   }
-  // COPY, RENAME, MOVE and DUMP read with `get` or `pieces`, and BITOP reads with `getrange`.
-  void copy_meets_padding() {
-    for (const int64_t offset : {3000, 20'000}) {
-      overtaking({of(Op::del), bit(1)}, of(Op::append, "late"), of(Op::setrange, "!", offset));
-      for (const Op op : {Op::get, Op::getrange, Op::pieces}) {
-        const region::Response copy = read(of(op), 2);
-        expect(copy.outcome != region::Outcome::done && copy.code == Errc::unavailable,
-               "a copy has padding in the place of an APPEND");
-      }
-      settle();
-      expect(read(of(Op::pieces), 2).values.size() == 1 && value(2).starts_with("@late"),
-             "a padded string cannot be copied after its changes have arrived");
-    }
-  }
   void write_meets_padding() {
-    for (const Request& write : {of(Op::setrange, "?", 5010), bit(40'080), of(Op::set, "new"), of(Op::del)}) {
-      race({of(Op::del), of(Op::append, base_)}, {}, {});
-      run(1, {of(Op::append, "late")});
-      deliver(2);
-      run(2, {of(Op::setrange, "!", 9000)});
-      overtake(0);
-      run(0, {write});
-      const bool replaces = write.op == Op::set || write.op == Op::del;
-      const bool is_readable = read(of(Op::get)).outcome == region::Outcome::done;
-      expect(!replaces || (is_readable && value() == write.value), "a padded string cannot be replaced");
+    for (const Request& write : {range(5010, "?"), bit(40'080), of(Op::append, "end")}) {
+      overtaking({of(Op::del), of(Op::append, base_)}, of(Op::append, "late"), range(9000, "!"));
+      for (const Op op : {Op::get, Op::getrange, Op::pieces})
+        expect(read(of(op), 2).outcome == region::Outcome::done, "a read waits for another region");
+      run(2, {write});
       settle();
-      expect(replaces || (value().starts_with(base_ + "late") && conflicts().empty()),
-             "padding wins against an APPEND");
+      expect(value().starts_with(base_ + "late") && conflicts().empty(), "padding wins against an APPEND");
     }
   }
   void busy_rivals_agree() {
@@ -164,23 +140,56 @@ class ExtentHistory : ExtentRegions {
         run(at, {bit(200 + 2 * round + at)});
       }
     expect(value(0).front() == value(1).front(), "two busy regions each keep their own string");
+    settle();
+    expect(value().starts_with("0") || value().starts_with("1"), "two rivals remove each other");
+  }
+  void busy_logs_agree() {
+    race({of(Op::append, base_)}, {}, {});
+    for (uint64_t round = 0; round < 8; ++round)
+      for (const size_t at : {0, 1}) {
+        if (round > 1) deliver(at);
+        run(at, {of(Op::append, std::to_string(at))});
+      }
+    expect(value(0).substr(0, 5003) == value(1).substr(0, 5003), "two busy regions each keep their own log");
   }
   void ranges_meet() {
-    race({of(Op::set, base_)}, {of(Op::setrange, "AA", 10), of(Op::setrange, "C", 2000)},
-         {of(Op::setrange, "BB", 11), of(Op::setrange, "D", 4000)});
-    Bytes merged = Bytes(base_).replace(10, 2, "AA").replace(2000, 1, "C").replace(4000, 1, "D");
-    expect(value() == merged && conflicts().size() == 1, "overlapping ranges do not conflict");
+    race({of(Op::set, base_)}, {range(1023, "AA"), range(2000, "C")}, {range(1024, "BB"), range(2001, "D")});
+    Bytes merged = Bytes(base_).replace(1024, 2, "BB").replace(2000, 2, "CD");
+    expect(value() == merged && conflicts().size() == 1, "the later of overlapping ranges does not win");
     restore(0, conflicts().front());
-    expect(value() == merged.replace(10, 3, ".BB") && is_in_conflict("AA") && !is_in_conflict("BB"),
+    expect(value() == merged.replace(1023, 2, "AA") && is_in_conflict("B") && !is_in_conflict("AA"),
            "a lost range does not come back");
   }
-  void growth_meets_surplus() {
-    race({of(Op::append, base_)}, {of(Op::append, "A")}, {of(Op::append, Bytes(3000, 'B') + "end")});
-    run(0, {of(Op::setrange, "!", 9000)});
+  void increments_meet() {
+    const Request increment =
+        field({.action = crdt::BitField::Action::add, .width = 16, .offset = 8184, .operand = 1});
+    race({of(Op::set, base_)}, {range(7, "same")}, {range(7, "same")});
+    expect(conflicts().empty(), "equal writes conflict");
+    race({}, {increment}, {increment});
+    expect(value().substr(1023, 2) == "./" && conflicts().size() == 1, "an increment vanishes");
+  }
+  void equal_starts_meet() {
+    race({}, {of(Op::set, base_), range(1, "A")}, {of(Op::append, base_), range(2, "B")});
+    expect(value() == ".AB" + base_.substr(3) && conflicts().empty(), "equal start values are rivals");
+    race({of(Op::del)}, {of(Op::set, base_), range(1, "A")}, {of(Op::set, base_)});
+    expect(value() == ".A" + base_.substr(2) && conflicts().empty(), "an unchanged start value is a rival");
+  }
+  void growth_meets_lost_append() {
+    race({of(Op::append, base_)}, {of(Op::append, Bytes(3000, 'B')), of(Op::append, "end")},
+         {of(Op::append, "A")});
+    run(0, {range(9000, "!")});
     expect(value() == base_ + "A" + Bytes(3999, '\0') + "!" && is_in_conflict("Bend"),
            "a losing APPEND shows, or is not journalled");
-    race({of(Op::del), of(Op::append, base_)}, {of(Op::append, Bytes(120, 'A'))}, {of(Op::append, base_)});
-    expect(value().size() == 5 * crdt::kExtentBytes, "a losing APPEND shows behind a full extent");
+    restore(0, conflicts().front());
+    expect(value().substr(9000) == "!" + Bytes(3000, 'B') + "end",
+           "a lost run does not come back at the end");
+  }
+  void runs_meet() {
+    race({of(Op::append, base_)}, {}, {});
+    for (const char* text : {"ab", "cd", "ef"}) run(1, {of(Op::append, text)});
+    run(0, {of(Op::append, "XY")});
+    settle();
+    expect(value() == base_ + "XY" && is_in_conflict("abcdef"), "a run does not lose together");
   }
   void expiry_meets_write() {
     race({of(Op::append, base_)}, {expire(100)}, {of(Op::append, "late")});
@@ -204,12 +213,12 @@ class ExtentHistory : ExtentRegions {
     race({}, {of(Op::add, {}, 10)}, {of(Op::add, {}, 20)});
     expect(value() == "31" && layers() == 0, "increments of a bitmap do not add up");
     race({of(Op::set, base_)}, {of(Op::append, "kept")}, {of(Op::del)});
-    expect(value() == base_ + "kept", "a conversion does not survive a delete");
+    expect(value().empty() && is_in_conflict("kept"), "a conversion brings a deleted string back");
     race({of(Op::set, base_)}, {of(Op::append, "lost")}, {of(Op::set, "new")});
     run(0, {bit(0, false), of(Op::append, "er")});
     settle();
-    expect(value() == "newer" && layers() == 0 && is_in_conflict(base_ + "lost"),
-           "a losing conversion is not journalled whole");
+    expect(value() == "newer" && layers() == 0 && is_in_conflict("lost"),
+           "a losing conversion is not journalled");
   }
   void context_meets_write() {
     run(0, {of(Op::append, base_)});
@@ -269,18 +278,19 @@ class ExtentHistory : ExtentRegions {
   void append_meets_range() {
     for (const Request& write : {of(Op::setrange, "/", 4999), bit(39'999)}) {
       race({of(Op::del), of(Op::append, base_)}, {write}, {of(Op::append, "hello")});
-      expect(value() == base_.substr(1) + "/" && is_in_conflict("hello"), "a losing APPEND leaves zeros");
+      expect(value() == base_.substr(1) + "/hello" && conflicts().empty(),
+             "an APPEND conflicts with a write before it");
     }
   }
   void large_appends_meet() {
-    race({of(Op::append, base_)}, {of(Op::append, Bytes(100'000, 'A'))},
-         {of(Op::append, Bytes(size_t{9} << 20, 'B'))});
-    expect(conflicts().size() == 2, "a run of lost extents is not one conflict");
+    race({of(Op::append, base_)}, {of(Op::append, Bytes(size_t{9} << 20, 'B'))},
+         {of(Op::append, Bytes(100'000, 'A'))});
+    expect(conflicts().size() == 1, "a large APPEND is not one conflict");
     expect_losses_in_dump();
     run(0, {of(Op::del)});
     int64_t kept = 0;
     for (const crdt::Conflict& conflict : conflicts()) kept += std::ranges::count(conflict.value, 'B');
-    expect(kept == 9 << 20 && conflicts().size() == 2, "the journal lacks a part of a large APPEND");
+    expect(kept == 9 << 20, "the journal lacks a part of a large APPEND");
     for (const Op op : {Op::get, Op::type, Op::pieces})
       expect(bytes_read_by(of(op)) < 10'000, "a command reads the journal");
   }
@@ -303,6 +313,52 @@ class ExtentHistory : ExtentRegions {
     expect(has_bit(800'000, 0) && bytes_read_by(bit_request("k", 800'000, {})) < 3 * crdt::kExtentBytes,
            "GETBIT reads more than it touches");
   }
+  // No other region answers, so nothing is folded.
+  void costs_stay_small_during_cut() {
+    race({of(Op::append, Bytes(200'000, '.'))}, {}, {});
+    crdt::MapRows& rows = sites_[0].rows;
+    const auto cost_of = [&rows](const auto& work) {
+      const uint64_t before = rows.visited + rows.found + rows.puts;
+      work();
+      return rows.visited + rows.found + rows.puts - before;
+    };
+    const auto write = [this](uint64_t round) {
+      for (const Request& one :
+           {of(Op::append, "a line of a log"), bit(8 * round), range(10'000 + 20 * round, "part"),
+            range(5000, std::to_string(1000 + round))}) {
+        run(0, {one});
+        expect(crdt::encode(sites_[1].inbox.back()).size() < 1000, "updates grow during a cut");
+      }
+      expect(has_bit(8 * round), "a bit is missing");
+    };
+    std::vector<uint64_t> costs;
+    for (uint64_t round = 0; round < 1000; ++round) costs.push_back(cost_of([&] { write(round); }));
+    const uint64_t early = *std::max_element(costs.begin(), costs.begin() + 100),
+                   late = std::ranges::max(costs);
+    expect(late < 3 * early, "changes use " + std::to_string(late) + " rows late in a cut, and " +
+                                 std::to_string(early) + " rows at first");
+    settle();
+    expect(extent_rows() < 220, "folded changes leave rows");
+  }
+  void rewrites_stay_small() {
+    race({of(Op::append, base_)}, {}, {});
+    for (uint64_t round = 0; round < 200; ++round) {
+      run(0, {range(1000, Bytes(100, static_cast<char>(round)))});
+      run(0, {bit(0, round % 2 == 0)});
+    }
+    size_t bytes = 0;
+    for (const auto& [row_key, row] : sites_[0].rows.rows) bytes += row.size();
+    expect(bytes < 2 * base_.size(), "rewrites of one record pile up");
+  }
+  void one_region_writes_in_place() {
+    sites_[0].data.set_origin({.has_extents = true});
+    run(0, {of(Op::append, base_)});
+    const size_t rows = extent_rows();
+    for (uint64_t round = 0; round < 20; ++round) run(0, {range(10 * round, "x")});
+    expect(extent_rows() == rows, "the changes of a single region add rows");
+    run(0, {of(Op::del)});
+    expect(layers() == 0, "a single region keeps a deleted string");
+  }
   void older_nodes_get_whole_strings() {
     sites_[0].data.set_origin({.regions = 3});
     run(0, {bit(1), of(Op::append, base_), of(Op::setrange, "!", 5001), bit(UINT32_MAX)});
@@ -310,171 +366,12 @@ class ExtentHistory : ExtentRegions {
            "extents are written before all nodes can read them");
   }
 
-  // Whole nodes wait for an absent region, unless their disk is full.
-  void nodes_collect_layers() {
-    Stage stage(1, 2, 1);
-    World& world = stage.world;
-    const auto is_collected = [&world] {
-      return !nlohmann::json::parse(world.ask(0, Op::inspect, Key("k"))).contains("pieces");
-    };
-    for (const bool is_cut : {false, true}) {
-      stage.call(0, of(Op::append, base_));
-      world.run_for(Duration::seconds(2));
-      if (is_cut) world.cut(0, 1);
-      stage.call(0, of(Op::del));
-      expect(stage.wait(is_collected, Duration::seconds(20)) != is_cut,
-             "a layer is collected too early or too late");
-    }
-    // The store first prepares the log segments that serve as its reserve.
-    for (int i = 0; i < 2000 && !is_collected(); ++i) {
-      if (i == 100) world.disk(0).capacity_bytes = world.disk(0).used_bytes();
-      world.request(0, {.op = Op::set, .key = Key(std::to_string(i)), .value = Bytes(5000, 'f')},
-                    [](const region::Response*) {});
-      world.run_for(Duration::millis(20));
-    }
-    expect(is_collected(), "a node with a full disk keeps a retired layer");
-  }
-
-  void nodes_wait_for_bytes() {
-    for (const bool loses_bytes : {false, true}) check_readers_of_padding(loses_bytes);
-  }
-
-  void nodes_list_losses() { check_losses_of_survivor(); }
-
-  // -- Random histories
-
-  void writes_in_turn() {
-    Bytes expected;
-    for (int round = 0; round < 12; ++round) {
-      std::vector<Request> writes(1 + dice_.below(3));
-      for (Request& write : writes) write = draw_write(expected);
-      run(dice_.below(3), writes);
-      settle();
-      expect(value() == expected && conflicts().empty(), "writes in turn yield another string");
-      const uint64_t first = dice_.below(8 * expected.size() + 1), wanted = dice_.below(2);
-      Request scan = of(Op::bitpos, {}, wanted == 1 ? 3 : 1);
-      scan.args = {std::to_string(first), "-1"};
-      const uint64_t found =
-          crdt::find_bit(expected, wanted == 1, first, 8 * expected.size()).value_or(UINT64_MAX);
-      expect(expected.empty() || read(scan).number == static_cast<int64_t>(found), "BITPOS is wrong");
-      scan.op = Op::bitcount;
-      expect(
-          read(scan).number == static_cast<int64_t>(crdt::count_ones(expected, first, 8 * expected.size())),
-          "BITCOUNT is wrong");
-    }
-  }
-
-  // The oracle is a set in which an addition wins against a concurrent removal. A deleted bit may survive
-  // together with a concurrent change.
-  void concurrent_bits() {
-    std::map<uint64_t, crdt::DotSet> added;
-    const bool deletes = dice_.chance(1, 4);
-    if (!deletes && dice_.chance(1, 2)) {
-      added[1].insert(sites_[0].next);
-      race({of(Op::set, "@")}, {}, {});
-    }
-    for (int round = 0; round < 60; ++round) {
-      const size_t at = dice_.below(3);
-      const uint64_t chosen = dice_.below(3) + 100'000 * dice_.below(2);
-      if (dice_.chance(3, 5)) {
-        deliver(at);
-        collect(at);
-      } else if (deletes && dice_.chance(1, 10) && read(of(Op::type), at).found) {
-        for (auto& [any, dots] : added) dots.subtract(sites_[at].data.clock());
-        run(at, {of(Op::del)});
-      } else {
-        has_bit(chosen, at) ? added[chosen].subtract(sites_[at].data.clock())
-                            : static_cast<void>(added[chosen].insert(sites_[at].next));
-        run(at, {bit(chosen, !has_bit(chosen, at))});
-      }
-    }
-    settle();
-    if (deletes && !conflicts().empty()) return;
-    for (const auto& [one, dots] : added)
-      expect(has_bit(one, 0) != dots.empty() || (deletes && dots.empty()),
-             "the bit " + std::to_string(one) + " is wrong");
-    expect(conflicts().empty(), "bits conflict");
-  }
-
-  // Each word lies within one extent. Two regions end with a log that one of them has written.
-  void concurrent_appends() {
-    const size_t regions = 2 + dice_.below(2);
-    race({of(Op::set, Bytes(8192, '.'))}, {}, {});
-    std::set<Bytes> logs{value()}, words;
-    for (int round = 0; round < 30; ++round) {
-      const size_t at = dice_.below(regions);
-      deliver(dice_.below(regions), regions == 2);
-      expect(value(at).find('\0') == Bytes::npos, "the log has a gap");
-      if (dice_.chance(1, 3)) continue;
-      Bytes text;
-      for (uint64_t left = 1 + dice_.below(6); left > 0; --left)
-        text += *words.insert("<" + std::to_string(1000 + words.size()) + ">").first + Bytes(250, '-');
-      run(at, {of(Op::append, text)});
-      logs.insert(value(at));
-    }
-    settle();
-    expect(value().find('\0') == Bytes::npos, "the log has a gap");
-    expect(logs.contains(value()) || (regions == 3 && !conflicts().empty()), "no region has written the log");
-    Bytes kept = value();
-    for (const crdt::Conflict& conflict : conflicts()) kept += conflict.value;
-    for (const Bytes& word : words) expect(kept.find(word) != Bytes::npos, word + " has vanished");
-  }
-
-  // No write has a zero byte or pads the string. A word may vanish only if a delete has seen it.
-  void appends_and_deletes() {
-    std::map<Bytes, Dot> words;
-    const bool in_order = dice_.chance(1, 2);
-    race({of(Op::append, Bytes(5120, '.'))}, {}, {});
-    for (int round = 0; round < 80; ++round) {
-      const size_t at = dice_.below(3), kind = dice_.below(40);
-      if (kind < 26) {
-        deliver(at, in_order);
-      } else if (kind < 28) {
-        collect(at, {}, dice_.chance(1, 3));
-      } else if (kind < 30) {
-        std::erase_if(words, [&](const auto& word) { return sites_[at].data.clock().contains(word.second); });
-        run(at, {kind == 28 ? of(Op::del) : of(Op::set, Bytes(5120, '.'))});
-      } else {
-        const Bytes word = "<" + std::to_string(1000 + round) + ">";
-        const size_t size = value(at).empty() ? 5120 : 256 * (1 + dice_.below(10));
-        if (in_order) words[word] = sites_[at].next;
-        run(at, {of(Op::append, word + Bytes(size - word.size(), '-'))});
-      }
-      expect(value(at).find('\0') == Bytes::npos, "a read shows zeros");
-    }
-    settle();
-    Bytes kept = value();
-    expect(kept.find('\0') == Bytes::npos, "zeros stay");
-    for (const crdt::Conflict& conflict : conflicts()) kept += conflict.value;
-    for (const auto& [word, dot] : words) expect(kept.find(word) != Bytes::npos, word + " has vanished");
-  }
-
-  void anything() {
-    for (int round = 0; round < 40; ++round) {
-      const size_t at = dice_.below(3);
-      for (uint64_t left = dice_.below(4); left > 0; --left) deliver(dice_.below(3), false);
-      std::vector<Request> writes(1 + dice_.below(3));
-      for (Request& write : writes) write = draw_any_write();
-      run(at, dice_.chance(1, 10) ? std::vector{set_with_context(at)} : writes);
-      if (dice_.chance(1, 15)) remove_expired();
-      collect(at, {}, dice_.chance(1, 10));
-      if (const auto all = dice_.chance(1, 5) ? conflicts(at) : std::vector<crdt::Conflict>(); !all.empty())
-        dice_.chance(1, 2) ? restore(at, all[dice_.below(all.size())]) : drop(at, all.back());
-    }
-    expect_losses_in_dump();
-    race({}, {of(Op::set, "last")}, {});
-    expect(layers() == 0 && value() == "last", "SET leaves extents");
+  void nodes_clean_up() { check_cleanup_of_extents(); }
+  void nodes_serve_overtaken() {
+    for (const bool loses_bytes : {false, true}) check_overtaken_append(loses_bytes);
   }
 
  private:
-  void race(const std::vector<Request>& before, const std::vector<Request>& first,
-            const std::vector<Request>& second) {
-    run(0, before);
-    settle();
-    run(0, first);
-    run(1, second);
-    settle();
-  }
   // The second write follows the first, and reaches the third region alone.
   void overtaking(const std::vector<Request>& before, const Request& first, const Request& second) {
     settle();
@@ -484,86 +381,50 @@ class ExtentHistory : ExtentRegions {
     run(0, {second});
     overtake(2);
   }
-  bool has_bit(uint64_t one, size_t at) {
-    return read(bit_request("k", static_cast<uint32_t>(one), {}), at).values.at(0) == "1";
-  }
-
-  Request draw_write(Bytes& string) {
-    const uint64_t kind = dice_.below(12), offset = dice_.below(2) * dice_.below(12) * 1020 + dice_.below(8);
-    const char letter = BytesView("\0\xffxy", 4)[dice_.below(4)];
-    const Bytes text(1 + dice_.below(dice_.chance(1, 2) ? 5 : 5000), letter);
-    if (kind == 0) return of(Op::del, string = {});
-    if (kind == 1) return of(Op::set, string = text);
-    if (kind < 8) {
-      const size_t first = kind < 5 ? string.size() : offset;
-      string.resize(std::max(string.size(), first + text.size()));
-      string.replace(first, text.size(), text);
-      return kind < 5 ? of(Op::append, text) : of(Op::setrange, text, static_cast<int64_t>(offset));
-    }
-    const crdt::BitField field{.action = crdt::BitField::Action::set,
-                               .width = static_cast<uint8_t>(kind < 11 ? 1 : 60),
-                               .offset = static_cast<uint32_t>(8 * offset + dice_.below(8)),
-                               .operand = static_cast<int64_t>(dice_.next() >> 1)};
-    string.resize(std::max(string.size(), field.bytes_needed()));
-    field.write(string, field.operand);
-    Request request = of(Op::bitfield);
-    field.append_to(request.value);
-    return request;
-  }
-  Request draw_any_write() {
-    Bytes ignored;
-    const uint64_t kind = dice_.below(16);
-    if (kind < 3) return kind == 0 ? of(Op::expire) : expire(1 + dice_.below(8));
-    Request write = kind == 3   ? of(Op::add, {}, 1)
-                    : kind == 4 ? of(Op::sadd)
-                    : kind == 5 ? of(Op::set, "7")
-                                : draw_write(ignored);
-    if (kind == 4) write.args = {"member"};
-    if (kind == 5) write.condition = region::Condition::absent;
-    return write;
-  }
-
-  const Bytes base_ = Bytes(5000, '.');
 };
 
 }  // namespace
 
 std::optional<std::string> run_extent_history(uint64_t seed) {
   using H = ExtentHistory;
-  constexpr std::array kStories{&H::reset_meets_bit,
+  // The five slow stories come first, so that most hunts can skip them.
+  constexpr std::array kStories{&H::large_loss_is_counted,
+                                &H::large_appends_meet,
+                                &H::nodes_serve_overtaken,
+                                &H::nodes_clean_up,
+                                &H::costs_stay_small_during_cut,
+                                &H::reset_meets_bit,
+                                &H::rivals_stay_cheap,
+                                &H::delete_meets_change,
+                                &H::set_meets_change,
+                                &H::replaced_strings_go_at_once,
+                                &H::append_passes_gap,
+                                &H::changes_overtake,
+                                &H::write_meets_padding,
+                                &H::busy_rivals_agree,
+                                &H::busy_logs_agree,
                                 &H::ranges_meet,
-                                &H::growth_meets_surplus,
+                                &H::increments_meet,
+                                &H::equal_starts_meet,
+                                &H::growth_meets_lost_append,
+                                &H::runs_meet,
                                 &H::expiry_meets_write,
                                 &H::ttls_meet,
                                 &H::conversion_meets_others,
                                 &H::context_meets_write,
                                 &H::restores_meet,
-                                &H::costs_stay_small,
-                                &H::write_meets_losers,
-                                &H::append_meets_range,
                                 &H::restore_is_interrupted,
                                 &H::loser_is_journalled_twice,
-                                &H::older_nodes_get_whole_strings,
-                                &H::delete_meets_change,
-                                &H::set_meets_change,
-                                &H::retired_strings_are_bounded,
-                                &H::full_disk_meets_change,
-                                &H::changes_overtake,
-                                &H::busy_rivals_agree,
-                                &H::append_passes_gap,
-                                &H::rivals_stay_cheap,
-                                &H::nodes_collect_layers,
-                                &H::large_appends_meet,
-                                &H::large_loss_is_counted,
-                                &H::copy_meets_padding,
-                                &H::write_meets_padding,
-                                &H::nodes_wait_for_bytes,
-                                &H::nodes_list_losses};
-  constexpr std::array kHistories{&H::writes_in_turn, &H::concurrent_bits, &H::concurrent_appends,
-                                  &H::appends_and_deletes, &H::anything};
-  const auto run =
-      seed - 1 < kStories.size() ? kStories.at(seed - 1) : kHistories.at(seed % kHistories.size());
-  return what_fails([=] { (ExtentHistory(seed).*run)(); });
+                                &H::write_meets_losers,
+                                &H::append_meets_range,
+                                &H::costs_stay_small,
+                                &H::rewrites_stay_small,
+                                &H::one_region_writes_in_place,
+                                &H::older_nodes_get_whole_strings};
+  return what_fails([&] {
+    seed - 1 < kStories.size() ? (ExtentHistory(seed).*kStories.at(seed - 1))()
+                               : run_random_extent_history(seed);
+  });
 }
 
 }  // namespace atolldb::sim

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "crdt/bits/bitmap.h"
+#include "crdt/rows/row_key.h"
 #include "region/request/request.h"
 
 namespace atolldb::sim {
@@ -20,6 +21,13 @@ inline region::Request bit_request(const Bytes& key, uint32_t bit, std::optional
   return request;
 }
 
+inline bool is_extent_row(BytesView row_key) {
+  const auto parts = crdt::parse_row_key(row_key);
+  return parts && parts->name.tag == crdt::RowTag::extent;
+}
+
+// Throws if an expectation does not hold.
+void run_random_extent_history(uint64_t seed);
 // Returns the expectation that did not hold, or nothing.
 std::optional<std::string> run_extent_history(uint64_t seed);
 

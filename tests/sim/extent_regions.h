@@ -1,8 +1,10 @@
 #pragma once
-// Three regions of one replica each, which change one key and exchange their updates on demand.
+// Three regions of one replica each, which change one key and exchange their updates on demand. No fold
+// or collection may change what a region reads.
 
 #include <algorithm>
 #include <deque>
+#include <map>
 
 #include "crdt/deltas/extent_items.h"
 #include "crdt/replica/conflicts.h"
@@ -33,12 +35,18 @@ class ExtentRegions {
     Site(uint16_t number, size_t cleared_at_once_max)
         : next{{static_cast<NodeNumber>(number + 1), 1, 7}, 1},
           data(PartitionId{0}, {{1, 2}, 1}, rows, cleared_at_once_max) {
-      data.set_origin({.region = RegionId{number}, .regions = 3, .records_basis = true, .has_extents = true});
+      data.set_origin({.region = RegionId{number},
+                       .regions = 3,
+                       .records_basis = true,
+                       .has_extents = true,
+                       .has_patches = true});
     }
     Dot next;
     crdt::MapRows rows;
     crdt::Replica data;
     std::deque<crdt::Delta> inbox;
+    std::vector<crdt::DotSet> clocks{1};  // These are all version vectors that the region has had.
+    crdt::DotSet past;                    // These are the merged updates, and all that those follow from.
   };
 
   static Request of(Op op, Bytes value = {}, int64_t amount = 0) {
@@ -48,6 +56,14 @@ class ExtentRegions {
   }
   static Request bit(uint64_t at, bool value = true) {
     return bit_request("k", static_cast<uint32_t>(at), value);
+  }
+  static Request range(uint64_t offset, Bytes text) {
+    return of(Op::setrange, std::move(text), static_cast<int64_t>(offset));
+  }
+  static Request field(const crdt::BitField& access) {
+    Request request = of(Op::bitfield);
+    access.append_to(request.value);
+    return request;
   }
   static Request expire(uint64_t ms) {
     Request request = of(Op::expire);
@@ -60,12 +76,22 @@ class ExtentRegions {
     for (Site& site : sites_) site.data.set_time(now_ms_);
     return crdt::Hlc::from_wall(now_ms_);
   }
+  void merge(size_t at, const crdt::Delta& update) {
+    Site& site = sites_[at];
+    const auto shown = [&] { return std::pair(value(at), read(of(Op::get), at).number); };
+    const auto before = cleanups_.contains(update.dot()) ? std::optional(shown()) : std::nullopt;
+    site.data.apply(update);
+    expect(!before || before == shown(), "a cleanup changes the string or its TTL");
+    site.clocks.push_back(site.data.clock());
+    site.past.insert(update.dot());
+    site.past.join(pasts_.try_emplace(update.dot(), site.past).first->second);
+  }
   void publish(size_t at, std::optional<crdt::Delta> delta) {
     if (!delta) return;
     dropped_ += crdt::bound_journal(sites_[at].data, *delta);
     const auto decoded = crdt::decode_update(crdt::encode(*delta));
     expect(decoded.has_value(), "an update cannot be decoded: " + (decoded ? "" : decoded.error().message));
-    sites_[at].data.apply(*decoded);
+    merge(at, *decoded);
     ++sites_[at].next.counter;
     for (Site& other : sites_)
       if (&other != &sites_[at]) other.inbox.push_back(*decoded);
@@ -96,27 +122,53 @@ class ExtentRegions {
     Site& site = sites_[at];
     if (site.inbox.empty()) return;
     auto update = site.inbox.begin() + static_cast<ptrdiff_t>(in_order ? 0 : dice_.below(site.inbox.size()));
-    if (!site.data.clock().covers(update->after)) update = site.inbox.begin();
-    site.data.apply(*update);
+    if (!site.data.ready(*update)) update = site.inbox.begin();
+    merge(at, *update);
     site.inbox.erase(update);
   }
   void overtake(size_t at) {
     Site& site = sites_[at];
     if (!site.data.ready(site.inbox.back())) return;
-    site.data.apply(site.inbox.back());
+    merge(at, site.inbox.back());
     site.inbox.pop_back();
   }
-  void collect(size_t at, const crdt::DotSet& stable = {}, bool is_disk_full = false) {
-    while (auto delta =
-               crdt::collect_layers(sites_[at].data, "k", sites_[at].next, {stable, is_disk_full}).delta) {
-      expect(crdt::only_removes(*delta), "a full disk would refuse a collection");
+  // All regions have these updates, and this region has all that they had when they got them.
+  crdt::DotSet horizon(size_t at) {
+    const crdt::DotSet& arrived = sites_[at].data.clock();
+    crdt::DotSet stable = arrived;
+    for (const Site& site : sites_)
+      stable.intersect(*std::find_if(site.clocks.rbegin(), site.clocks.rend(),
+                                     [&](const crdt::DotSet& clock) { return arrived.covers(clock); }));
+    return stable;
+  }
+  // Returns whether the region has made an update. The first region also folds.
+  bool clean_up(size_t at, bool is_disk_full = false) {
+    Site& site = sites_[at];
+    const crdt::DotSet stable = horizon(at);
+    tick(0);
+    for (int steps = 0;; ++steps) {
+      auto delta = crdt::collect_layers(site.data, "k", site.next, {stable, is_disk_full, at == 0}).delta;
+      if (!delta) return steps > 0;
+      expect(steps < 1000, "a cleanup does not end");
+      cleanups_.insert(site.next);
       publish(at, std::move(delta));
     }
   }
   void settle() {
     deliver_all();
-    collect(0, sites_[0].data.clock());
-    deliver_all();
+    for (int rounds = 0; clean_up(0); ++rounds) {
+      expect(rounds < 20, "cleanups do not end");
+      deliver_all();
+    }
+  }
+  // The second writes are later than the first.
+  void race(const std::vector<Request>& before, const std::vector<Request>& first,
+            const std::vector<Request>& second) {
+    run(0, before);
+    settle();
+    run(0, first);
+    run(1, second);
+    settle();
   }
   void deliver_all() {
     for (size_t at = 0; at < sites_.size(); ++at) {
@@ -136,6 +188,13 @@ class ExtentRegions {
     return region::read_value(sites_[at].data, request);
   }
   Bytes value(size_t at = 0) { return read(of(Op::get), at).value; }
+  bool has_bit(uint64_t one, size_t at = 0) {
+    return read(bit_request("k", static_cast<uint32_t>(one), {}), at).values.at(0) == "1";
+  }
+  size_t extent_rows() {
+    return std::ranges::count_if(sites_[0].rows.rows,
+                                 [](const auto& row) { return is_extent_row(row.first); });
+  }
   size_t layers() { return crdt::stored_layers(crdt::KeyRows(sites_[0].data, "k")).size(); }
   std::vector<crdt::Conflict> conflicts(size_t at = 0) {
     std::vector<crdt::Conflict> all;
@@ -186,7 +245,10 @@ class ExtentRegions {
     return write;
   }
 
+  const Bytes base_ = Bytes(5000, '.');
   size_t dropped_ = 0;
+  crdt::DotSet cleanups_;
+  std::map<Dot, crdt::DotSet> pasts_;
   Prng dice_;
   std::deque<Site> sites_;
   uint64_t now_ms_ = 1'800'000'000'000;

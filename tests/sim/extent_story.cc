@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "crdt/deltas/extent_items.h"
 #include "region/request/request_backup.h"
@@ -19,10 +20,19 @@ using region::Outcome;
 using region::Request;
 using region::Response;
 
+size_t count_extent_rows(World& world, uint32_t machine, const Bytes& key) {
+  size_t count = 0;
+  world.walk_rows(machine, [&](BytesView row_key, BytesView) {
+    const auto parts = crdt::parse_row_key(row_key);
+    if (parts && parts->key.bytes() == key && is_extent_row(row_key)) ++count;
+  });
+  return count;
+}
+
 class ExtentStory {
  public:
-  ExtentStory(World& world, const Plan& plan)
-      : world_(world), plan_(plan), dice_(plan.seed ^ 0x657874656e74) {
+  ExtentStory(World& world, const Plan& plan, const Faults& faults)
+      : world_(world), plan_(plan), faults_(faults), dice_(plan.seed ^ 0x657874656e74) {
     sometimes(8, [this](uint32_t at) { set_new_bit(bits_, at); });
     sometimes(2, [this](uint32_t at) { expire(bits_.key, at, 1'000'000'000 + dice_.below(1'000)); });
     sometimes(2, [this](uint32_t at) { restore(at, 0); });
@@ -32,6 +42,8 @@ class ExtentStory {
     sometimes(1,
               [this](uint32_t at) { send(at, {.op = Op::del, .key = brief_.key}, [](const Response&) {}); });
     sometimes(5, [this](uint32_t at) { dice_.chance(1, 4) ? drain(at) : append(drained_, at); });
+    sometimes(6, [this](uint32_t at) { dice_.chance(1, 4) ? take_bits(at) : set_new_bit(counted_, at); });
+    sometimes(6, [this](uint32_t at) { write_record(at); });
   }
 
   Verdict finish() {
@@ -40,14 +52,11 @@ class ExtentStory {
                               kConvergenceBound, Duration::millis(500)),
              "the replicas do not converge");
       for (uint32_t at = 0; at < plan_.lasting_regions; ++at) {
-        for (const Bitmap* bitmap : {&bits_, &saved_, &brief_}) judge(*bitmap, at);
-        judge(log_, at);
-        // A change that its successor and a delete have overtaken is listed when its layer is collected (G6).
-        if (what_fails([&] { judge(drained_, at); })) {
-          world_.run_for(kCollectedWithin);
-          judge(drained_, at);
-        }
+        for (const Bitmap* bitmap : {&bits_, &saved_, &brief_, &counted_}) judge(*bitmap, at);
+        for (const Log* log : {&log_, &drained_}) judge(*log, at);
+        judge_records(at);
       }
+      expect_no_leftovers();
     });
     if (wrong) verdict_.fail(*wrong);
     return verdict_;
@@ -58,6 +67,8 @@ class ExtentStory {
   struct Bitmap {
     Bytes key;
     std::map<uint32_t, std::optional<bool>> bits = {};  // A bit without a value may be 0 or 1.
+    std::vector<Bytes> taken = {};                      // GETDEL has returned these bitmaps.
+    bool is_known = true;                               // Every GETDEL has had a reply.
   };
   struct Log {
     Bytes key;
@@ -65,8 +76,15 @@ class ExtentStory {
     Bytes taken = {};                    // GETDEL has returned these bytes.
     bool is_known = true;                // Every GETDEL has had a reply.
   };
+  // A write fills one record with a letter of its own.
+  struct RecordWrite {
+    size_t offset = 0;
+    bool is_done = false;
+    bool may_be_replaced = false;
+  };
+  static constexpr size_t kRecordBytes = 300, kFirstRecordAt = 5'000;
   static constexpr uint32_t kBitsApart = 40'000, kSavedBytes = 20'000;
-  static constexpr Duration kCollectedWithin = Duration::seconds(15);
+  static constexpr Duration kCollectedWithin = Duration::seconds(180);
 
   // Two clients take each step at once, often in different regions.
   void sometimes(int times, const std::function<void(uint32_t)>& step) {
@@ -154,8 +172,10 @@ class ExtentStory {
     const size_t count =
         1 + dice_.below(500) + (&log == &drained_ ? crdt::kWholeStringBytesMax / word.size() : 0);
     for (size_t left = count; left > 0; --left) request.value += word;
-    send(at, std::move(request), [=, &log](const Response& response) {
-      if (response.outcome == Outcome::done) log.words[word] = count;
+    send(at, std::move(request), [=, this, &log](const Response& response) {
+      if (response.outcome != Outcome::done) return;
+      log.words[word] = count;
+      if (dice_.chance(1, 3)) append(log, at);
     });
     send(at, {.op = Op::get, .key = log.key}, [this](const Response& response) {
       if (response.value.find('\0') != Bytes::npos) verdict_.fail("a read of a log shows zeros");
@@ -165,6 +185,38 @@ class ExtentStory {
     send(at, {.op = Op::getdel, .key = drained_.key}, [this](const Response& response) {
       drained_.taken += response.value;
       drained_.is_known = drained_.is_known && response.outcome != Outcome::unknown;
+    });
+  }
+
+  void take_bits(uint32_t at) {
+    send(at, {.op = Op::getdel, .key = counted_.key}, [this](const Response& response) {
+      counted_.taken.push_back(response.value);
+      counted_.is_known = counted_.is_known && response.outcome != Outcome::unknown;
+    });
+  }
+
+  static Bytes record(size_t number) { return Bytes(kRecordBytes, static_cast<char>('A' + number)); }
+  // The script returns what it replaces.
+  void write_record(uint32_t at) {
+    const size_t number = records_.size(), offset = kFirstRecordAt + kRecordBytes * dice_.below(5);
+    records_.push_back({offset});
+    Request request{.op = Op::setrange, .key = records_key_, .value = record(number)};
+    request.amount = static_cast<int64_t>(offset);
+    const bool is_script = dice_.chance(2, 3);
+    if (is_script)
+      request = {.op = Op::script,
+                 .key = records_key_,
+                 .value =
+                     "local old = redis.call('GETRANGE', KEYS[1], ARGV[1], ARGV[1]) "
+                     "redis.call('SETRANGE', KEYS[1], ARGV[1], ARGV[2]) return old",
+                 .args = {std::to_string(offset), record(number)}};
+    send(at, std::move(request), [=, this](const Response& response) {
+      records_[number].is_done = response.outcome == Outcome::done;
+      if (response.outcome == Outcome::unknown) unsure_offsets_.insert(offset);
+      for (size_t other = 0; other < records_.size() && records_[number].is_done; ++other)
+        if (other != number && records_[other].offset == offset &&
+            (!is_script || response.value.find(record(other)[0]) != Bytes::npos))
+          records_[other].may_be_replaced = true;
     });
   }
 
@@ -183,15 +235,22 @@ class ExtentStory {
     const Bytes value = read(at, {.op = Op::get, .key = bitmap.key}).value;
     const std::vector<region::ConflictEntry> found = conflicts(bitmap.key, at);
     const bool has_whole = std::ranges::count(found, crdt::Type::none, &region::ConflictEntry::item_of) > 0;
-    expect(found.empty() || has_whole || &bitmap == &brief_, "the bits of " + bitmap.key + " conflict");
+    // A delete lists the bits that a later bit has overtaken on their way to a third region.
+    const bool may_list = &bitmap == &brief_ || (&bitmap == &counted_ && plan_.world.regions > 2);
+    expect(found.empty() || has_whole || may_list, "the bits of " + bitmap.key + " conflict");
     expect(
         &bitmap != &saved_ || has_whole || value.empty() || (value.size() >= kSavedBytes && value[4096] != 0),
         "a part of a restored string shows");
     uint64_t ones = 0;
     for (const auto& [bit, expected] : bitmap.bits) {
-      const bool is_set = crdt::BitField{.offset = bit}.read(value) == 1;
-      expect(has_whole || expected.value_or(is_set) == is_set,
-             "the bit " + std::to_string(bit) + " of " + bitmap.key + " is wrong");
+      const auto has_bit = [field = crdt::BitField{.offset = bit}](const Bytes& bytes) {
+        return field.read(bytes) == 1;
+      };
+      const bool is_set = has_bit(value), is_taken = std::ranges::any_of(bitmap.taken, has_bit);
+      const bool is_right = is_set ? expected != false && !is_taken
+                                   : expected != true || is_taken || !bitmap.is_known || !found.empty();
+      expect(has_whole || is_right, "the bit " + std::to_string(bit) + " of " + bitmap.key +
+                                        (is_set ? " has returned" : " has vanished"));
       ones += is_set ? 1 : 0;
       ++verdict_.judged;
     }
@@ -199,15 +258,25 @@ class ExtentStory {
            bitmap.key + " has a bit that nobody has set");
   }
 
+  static size_t count_word(BytesView text, BytesView word) {
+    size_t count = 0;
+    for (size_t at = text.find(word); at != BytesView::npos; at = text.find(word, at + 1)) ++count;
+    return count;
+  }
   void judge(const Log& log, uint32_t at) {
-    Bytes kept = read(at, {.op = Op::get, .key = log.key}).value + log.taken;
+    Bytes kept = read(at, {.op = Op::get, .key = log.key}).value;
+    for (const auto& [word, written] : log.words) {
+      const size_t shown = count_word(kept, word);
+      expect(shown == 0 || shown == written, log.key + " shows a part of the APPEND of " + word);
+      expect(shown == 0 || count_word(log.taken, word) == 0, word + " has returned to " + log.key);
+    }
+    kept += log.taken;
     const std::vector<region::ConflictEntry> found = conflicts(log.key, at);
     expect(kept.find('\0') == Bytes::npos, log.key + " has a gap");
     if (!log.is_known) return;
     for (const region::ConflictEntry& conflict : found) kept += conflict.value;
     for (const auto& [word, written] : log.words) {
-      size_t count = 0;
-      for (size_t place = kept.find(word); place != Bytes::npos; place = kept.find(word, place + 1)) ++count;
+      const size_t count = count_word(kept, word);
       expect(found.empty() && log.taken.empty() ? count == written : count >= written,
              log.key + " and its conflicts have " + std::to_string(count) + " of " + std::to_string(written) +
                  " words " + word);
@@ -215,102 +284,135 @@ class ExtentStory {
     }
   }
 
+  void judge_records(uint32_t at) {
+    const Bytes value = read(at, {.op = Op::get, .key = records_key_}).value;
+    Bytes lost;
+    for (const region::ConflictEntry& conflict : conflicts(records_key_, at)) lost += conflict.value;
+    for (size_t number = 0; number < records_.size(); ++number) {
+      const RecordWrite& write = records_[number];
+      const Bytes text = record(number), name = "the record " + text.substr(0, 1);
+      const bool is_shown = value.find(text) == write.offset;
+      expect(is_shown || value.find(text[0]) == Bytes::npos, name + " shows in part");
+      if (!write.is_done) continue;
+      expect(value.size() > write.offset && value[write.offset] != 0,
+             name + " has lost against no write of its bytes");
+      expect(is_shown || write.may_be_replaced || unsure_offsets_.contains(write.offset) ||
+                 lost.find(text) != Bytes::npos,
+             name + " has vanished");
+      ++verdict_.judged;
+    }
+  }
+
+  // An interrupted restore keeps its extents for an hour, so `saved` is left out.
+  void expect_no_leftovers() {
+    if (!has_right_clocks(plan_) || faults_.awaits_lost_region()) return;
+    const std::array keys{bits_.key, brief_.key, counted_.key, log_.key, drained_.key, records_key_};
+    for (const Bytes& key : keys) read(0, {.op = Op::del, .key = key});
+    for (uint32_t machine = 0; machine < world_.machines(); ++machine)
+      for (const Bytes& key : keys) {
+        const auto is_clean = [&] {
+          return !world_.running(machine) || !world_.belongs(machine) ||
+                 count_extent_rows(world_, machine, key) == 0;
+        };
+        expect(world_.run_until(is_clean, kCollectedWithin, Duration::seconds(2)),
+               world_.name(machine) + " keeps extents of the deleted key " + key);
+      }
+  }
+
   World& world_;
   const Plan& plan_;
+  const Faults& faults_;
   Prng dice_;
   const bool is_small_ = dice_.chance(1, 3);
   // The checkers of plain operations leave keys with this first letter alone.
-  Bitmap bits_{"g:bits"}, saved_{"g:saved"}, brief_{"g:brief"};
+  Bitmap bits_{"g:bits"}, saved_{"g:saved"}, brief_{"g:brief"}, counted_{"g:counted"};
+  const Bytes records_key_ = "g:records";
+  std::vector<RecordWrite> records_;
+  std::set<size_t> unsure_offsets_;  // A write without a reply may have replaced any record here.
   Log log_{"g:lines"}, drained_{"g:drained"};
   uint32_t numbers_ = 0;
   size_t awaited_ = 0;
   Verdict verdict_{"extents"};
 };
 
-size_t count_served(World& world, uint32_t machine, const std::vector<Request>& reads) {
-  const auto served = std::make_shared<size_t>();
-  for (Request read : reads)
-    world.request(machine, std::move(read), [served](const Response* response) {
-      if (response != nullptr && response->outcome == Outcome::done) ++*served;
-    });
-  world.run_for(Duration::seconds(1));
-  return *served;
+bool lists_lost_text(Stage& stage, uint32_t machine, BytesView text) {
+  return std::ranges::any_of(
+      stage.call(machine, {.op = Op::conflicts, .key = Key("k")}).values,
+      [text](const Bytes& entry) { return region::decode_conflict(entry)->value.find(text) != Bytes::npos; });
+}
+
+void write_and_pause(Stage& stage, uint32_t machine, Op op, Bytes value, int64_t offset = 0) {
+  Request request{.op = op, .key = Key("k"), .value = std::move(value)};
+  request.amount = offset;
+  stage.call(machine, std::move(request));
+  stage.world.run_for(Duration::millis(500));
 }
 
 }  // namespace
 
-void check_readers_of_padding(bool loses_bytes) {
+void check_overtaken_append(bool loses_bytes) {
   WorldOptions options = Stage::options(1, 3, 1);
   options.partitions = 1;
   options.feed_bytes_max = 1U << 20;
   Stage stage(options);
   World& world = stage.world;
-  const auto write = [&](uint32_t machine, Op op, Bytes value, int64_t offset) {
-    Request request{.op = op, .key = Key("k"), .value = std::move(value)};
-    request.amount = offset;
-    stage.call(machine, std::move(request));
-    world.run_for(Duration::millis(500));
-  };
-  write(0, Op::append, Bytes(5000, '.'), 0);
-  std::vector<Request> reads{{.op = Op::get, .key = Key("k")}};
+  const Bytes start(5000, '.');
+  write_and_pause(stage, 0, Op::append, start);
+  world.cut(1, 2);
+  write_and_pause(stage, 1, Op::append, "overtaken");
+  world.kill(1, false);
+  write_and_pause(stage, 0, Op::append, "early");
+  if (loses_bytes) world.kill(0, false);
   for (const bool whole_strings : {false, true}) {
     const Key reader = region::routing_keys(world.topology().placement, 0, whole_strings).front();
-    const Bytes cursor = region::change_page_of(stage.call(2, region::changes_request(reader, {})))->cursor;
-    reads.push_back(region::changes_request(reader, {.cursor = cursor}));
-    reads.push_back(region::dump_request(reader, {}));
+    stage.call(2, region::changes_request(reader, {}));
+    stage.call(2, region::dump_request(reader, {}));
   }
-  world.cut(1, 2);
-  write(1, Op::append, "late", 0);
-  world.kill(1, false);
-  write(0, Op::setrange, "!", 9000);
-  const size_t served = count_served(world, 2, reads);
-  expect(served == 0, std::to_string(served) + " readers get padding in the place of an APPEND");
-  if (loses_bytes) {
-    world.kill(0, false);
-    world.join(1, 2);
-    for (const uint32_t machine : {0U, 1U}) {
-      world.wipe(machine);
-      world.start(machine);
-    }
+  write_and_pause(stage, 2, Op::append, "last");
+  world.join(1, 2);
+  for (const uint32_t machine : {0U, 1U}) {
+    if (loses_bytes) world.wipe(machine);
+    if (!world.running(machine)) world.start(machine);
   }
-  for (int seconds = 0; count_served(world, 2, reads) < reads.size(); ++seconds)
-    expect(seconds < 300, loses_bytes ? "readers wait for lost bytes" : "readers wait for an absent region");
-  expect(loses_bytes || stage.call(2, Request(reads.front())).value.substr(5000, 4) == "late",
-         "padding stays");
+  expect(stage.wait(
+             [&] { return world.serving() && world.converged() && count_extent_rows(world, 2, "k") <= 8; },
+             Duration::seconds(300)),
+         "changes behind an overtaken APPEND are not folded");
+  for (const uint32_t machine : {0U, 1U, 2U})
+    expect(stage.call(machine, {.op = Op::get, .key = Key("k")}).value == start + "last" &&
+               lists_lost_text(stage, machine, "early") &&
+               lists_lost_text(stage, machine, "overtaken") != loses_bytes,
+           world.name(machine) + " does not show the last APPEND, or does not list the others");
 }
 
-void check_losses_of_survivor() {
-  Stage stage(1, 2, 1);
+void check_cleanup_of_extents() {
+  Stage stage(1, 3, 1);
   World& world = stage.world;
-  const auto write = [&](uint32_t machine, int64_t offset, Bytes value) {
-    Request request{.op = Op::setrange, .key = Key("k"), .value = std::move(value)};
-    request.amount = offset;
-    stage.call(machine, std::move(request));
-  };
-  const auto converge = [&] {
-    world.join(0, 1);
-    expect(stage.wait([&] { return world.converged(); }), "the regions do not converge");
-  };
-  write(0, 0, Bytes(5000, '.'));
-  converge();
+  write_and_pause(stage, 0, Op::append, Bytes(5000, '.'));
+  world.kill(2, false);
   world.cut(0, 1);
-  for (const uint32_t machine : {0U, 1U}) write(machine, 0, std::to_string(machine));
-  converge();
-  world.cut(0, 1);
-  write(0, crdt::kExtentBytes, "loser");
-  stage.call(0, {.op = Op::del, .key = Key("k")});
-  write(1, crdt::kExtentBytes, "winner");
-  converge();
-  const auto has_loser = [](const Bytes& entry) {
-    return region::decode_conflict(entry)->value.find("loser") != Bytes::npos;
+  for (int64_t record = 0; record < 20; ++record)
+    write_and_pause(stage, 0, Op::setrange, "loser", 200 * record);
+  write_and_pause(stage, 1, Op::setrange, "winner", 1001);
+  world.join(0, 1);
+  const auto is_listed = [&] {
+    return lists_lost_text(stage, 0, "loser") && lists_lost_text(stage, 1, "loser");
   };
-  for (const uint32_t machine : {1U, 0U})
-    expect(std::ranges::any_of(stage.call(machine, {.op = Op::conflicts, .key = Key("k")}).values, has_loser),
-           world.name(machine) + " does not list a loss of a string that has survived a delete");
+  expect(stage.wait(is_listed), "a loss is not listed while a third region is away");
+  world.start(2);
+  expect(
+      stage.wait([&] { return world.converged() && count_extent_rows(world, 1, "k") <= 8; }) && is_listed(),
+      "changes are not folded, or a fold drops a loss");
+  world.kill(0, false);
+  write_and_pause(stage, 1, Op::set, "short");
+  expect(stage.wait([&] { return count_extent_rows(world, 1, "k") <= 2; }),
+         "a replaced string keeps its space while the first region is away");
+  world.start(0);
+  expect(stage.wait([&] { return count_extent_rows(world, 1, "k") == 0; }), "a replaced string leaves rows");
 }
 
-std::function<Verdict()> begin_extent_story(World& world, const Plan& plan) {
-  return [story = std::make_shared<ExtentStory>(world, plan)] { return story->finish(); };
+std::function<Verdict()> begin_extent_story(World& world, const Plan& plan, const Faults& faults) {
+  return [story = std::make_shared<ExtentStory>(world, plan, faults)] { return story->finish(); };
 }
 
 }  // namespace atolldb::sim

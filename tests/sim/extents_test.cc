@@ -15,7 +15,7 @@ void check_extent_histories(uint64_t first, uint64_t last) {
 }
 
 TEST_CASE("extents: stories and random histories, nothing is lost or mixed silently") {
-  check_extent_histories(1, 100);
+  check_extent_histories(1, 250);
 }
 
 TEST_CASE("extents: the default swarm, many seeds mix them with TTLs, restores and several regions") {
@@ -27,17 +27,18 @@ TEST_CASE("extents: the default swarm, many seeds mix them with TTLs, restores a
   CHECK(mixed >= 5);
 }
 
-TEST_CASE("extents: their scenario, every seed has TTLs, restores, several regions and faults") {
+TEST_CASE("extents: their scenario, every seed has TTLs, restores, fences, several regions and faults") {
   const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/extents.toml");
   REQUIRE(scenario);
   for (uint64_t seed = 1; seed <= 200; ++seed) {
     const Plan plan = make_plan(*scenario, seed);
     CHECK((plan.has_extents && plan.lasting_regions > 1 && has_right_clocks(plan) && !plan.faults.empty()));
+    CHECK(!plan.world.databases.empty());
   }
 }
 
 TEST_CASE("extents: more random histories, nothing is lost or mixed silently", "[.extent-seeds]") {
-  check_extent_histories(101, 10'000);
+  check_extent_histories(251, 10'000);
 }
 
 }  // namespace

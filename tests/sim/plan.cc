@@ -8,6 +8,7 @@
 #include "tests/sim/dated_load.h"
 #include "tests/sim/digits.h"
 #include "tests/sim/feed_story.h"
+#include "tests/sim/fence_story.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/gone_load.h"
 #include "tests/sim/group_load.h"
@@ -554,6 +555,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   if (scenario.faults.empty() && seed % 7 != 0)
     plan.world.waits_for_clocks = seed % 7 == 1 ? std::optional(true) : std::nullopt;
   plan.has_extents = scenario.extents;
+  if (scenario.extents) plan_fence_story(plan);
   if (scenario.streams) plan_stream_story(plan);
   if (scenario.caches) plan_cache_story(plan);
   if (scenario.feed) plan_feed_story(plan);

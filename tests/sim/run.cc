@@ -70,7 +70,7 @@ class Runner {
     forget_disks_later();
     if (plan_.backup) backup_.emplace(world_, plan_);
     const auto judge_streams = plan_.streams ? begin_stream_story(world_, plan_, faults_) : nullptr;
-    const auto judge_extents = plan_.has_extents ? begin_extent_story(world_, plan_) : nullptr;
+    const auto judge_extents = plan_.has_extents ? begin_extent_story(world_, plan_, faults_) : nullptr;
     const auto judge_feed =
         plan_.world.feed_bytes_max > 0 ? begin_feed_story(world_, plan_, faults_) : nullptr;
     const auto judge_caches = plan_.has_caches ? begin_cache_story(world_, plan_) : nullptr;

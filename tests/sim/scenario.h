@@ -86,7 +86,7 @@ struct Scenario {
   uint32_t weak_percent = 0;       // of the clients: they ask for R = 1, W = 1 or a sloppy quorum
   bool long_names = false;         // The keys of most loads are long, and so are a few members.
   bool backup = false;             // the story of backup_story.h runs beside the loads
-  bool extents = false;            // The clients of extent_story.h run beside the loads.
+  bool extents = false;            // The clients of extent_story.h and fence_story.h run, too.
   bool caches = false;             // The clients and faults of cache_story.h run beside the loads.
   bool streams = false;            // The clients of stream_story.h run beside the loads.
   bool feed = false;               // The writers and readers of feed_story.h run beside the loads.
