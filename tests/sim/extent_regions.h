@@ -6,6 +6,7 @@
 #include <deque>
 #include <map>
 
+#include "crdt/base/printable.h"
 #include "crdt/deltas/extent_items.h"
 #include "crdt/replica/conflicts.h"
 #include "crdt/replica/expiry.h"
@@ -76,11 +77,41 @@ class ExtentRegions {
     for (Site& site : sites_) site.data.set_time(now_ms_);
     return crdt::Hlc::from_wall(now_ms_);
   }
+  // Abbreviates runs of equal bytes.
+  static std::string brief(BytesView bytes) {
+    std::string out;
+    while (!bytes.empty() && out.size() < 300) {
+      const size_t count = std::min(bytes.find_first_not_of(bytes[0]), bytes.size());
+      out += count > 4 ? printable(bytes.substr(0, 1)) + "{" + std::to_string(count) + "}"
+                       : printable(bytes.substr(0, count));
+      bytes.remove_prefix(count);
+    }
+    return out;
+  }
+  static void trace(size_t at, const Request& write) {
+    if (Stage::trace_to == nullptr) return;
+    *Stage::trace_to << at << ": " << info_of(write.op).name << ' ';
+    if (write.op != Op::bitfield)
+      *Stage::trace_to << write.amount << ' ' << brief(write.value);
+    else
+      for (const crdt::BitField& one :
+           crdt::BitField::decode_all(write.value).value_or(std::vector<crdt::BitField>()))
+        *Stage::trace_to << 'u' << int{one.width} << ' ' << one.offset << ' ' << one.operand;
+    *Stage::trace_to << '\n';
+  }
+  void trace(size_t at, const Dot& merged) {
+    if (Stage::trace_to == nullptr) return;
+    *Stage::trace_to << at << ":   has " << raw(merged.actor.node) - 1 << '.' << merged.counter
+                     << (cleanups_.contains(merged) ? " (cleanup)" : "") << " = " << brief(value(at));
+    for (const crdt::Conflict& one : conflicts(at)) *Stage::trace_to << " | " << brief(one.value);
+    *Stage::trace_to << '\n';
+  }
   void merge(size_t at, const crdt::Delta& update) {
     Site& site = sites_[at];
     const auto shown = [&] { return std::pair(value(at), read(of(Op::get), at).number); };
     const auto before = cleanups_.contains(update.dot()) ? std::optional(shown()) : std::nullopt;
     site.data.apply(update);
+    trace(at, update.dot());
     expect(!before || before == shown(), "a cleanup changes the string or its TTL");
     site.clocks.push_back(site.data.clock());
     site.past.insert(update.dot());
@@ -103,7 +134,10 @@ class ExtentRegions {
                             .stamp = tick(),
                             .direct = dice_.chance(1, 2) ? &site.data : nullptr,
                             .origin = site.data.origin()});
-    for (const Request& write : writes) draft.perform(write);
+    for (const Request& write : writes) {
+      trace(at, write);
+      draft.perform(write);
+    }
     publish(at, draft.take_update(site.next));
   }
   // Restores the items from `first` up to `end` of the string `saved`.

@@ -1,16 +1,29 @@
 #include <catch2/catch.hpp>
+#include <sstream>
 
 #include "tests/sim/extent_history.h"
 #include "tests/sim/plan.h"
+#include "tests/sim/stage.h"
 #include "tests/sim/swarm.h"
 
 namespace atolldb::sim {
 namespace {
 
+std::string trace_of_extent_history(uint64_t seed) {
+  constexpr size_t kBytesShown = 6'000;
+  std::ostringstream out;
+  Stage::trace_to = &out;
+  run_extent_history(seed);
+  Stage::trace_to = nullptr;
+  const std::string trace = out.str();
+  return trace.substr(trace.size() - std::min(trace.size(), kBytesShown));
+}
+
 void check_extent_histories(uint64_t first, uint64_t last) {
   for (uint64_t seed = first; seed <= last; ++seed) {
-    CAPTURE(seed);
-    CHECK(run_extent_history(seed).value_or("") == "");
+    const std::string wrong = run_extent_history(seed).value_or("");
+    INFO("seed " << seed << '\n' << (wrong.empty() ? "" : trace_of_extent_history(seed)));
+    CHECK(wrong == "");
   }
 }
 
