@@ -1,227 +1,205 @@
-#!/usr/bin/env python3
-"""A string in extents merges concurrent changes, survives a concurrent delete, and loses nothing silently (rule 84).
+"""Checks rule 84 of docs/internals/replication/types.md: how concurrent changes of a long string merge.
 
-An extent is modelled as two cells. A bit is a cell that holds 0 or 1, and a write of bytes fills cells with its dot.
-Regions change, replace and delete the string, and collect its retired layers. A region receives the updates of each
-other region in their order. Dots also serve as timestamps. The oracle sees only the operations.
+A string is a tuple of cells, and each cell names the update that has written it. A region is the set of updates that
+it has received, which may overtake those of a third. The first region folds. The oracle reads the same updates without
+the folds, and knows which string each writer had found.
 """
+import functools
 import sys
 from typing import Dict, FrozenSet, Iterator, List, NamedTuple, Set, Tuple
 
 from state_graph import Graph, report, require
 
 DEEPER = "--deep" in sys.argv
-TAIL, ROOT, ZERO = -1, -2, -1
-# A scenario has its regions, its number of updates, the update that all regions begin with, and its operations.
-SCENARIOS = {"bits": (2, 3, "", ("flip 0", "flip 1", "delete")),
-             "appends": (2, 4, "append 1", ("append 1", "append 3", "overwrite")),
-             "deletes": (2, 4, "append 3", ("append 1", "delete", "set", "collect", "drop")),
-             "third region": (3, 3, "append 1", ("append 3", "delete", "collect")),
-             "overtaken bits": (3, 5, "flip 0", ("in turn",)),
-             "padding": (3, 4, "append 1", ("padding in turn",))}
-TURNS = {"in turn": {1: (0, "flip 1"), 2: (1, "flip 2"), 3: (2, "delete"), 4: (2, "collect")},
-         "padding in turn": {1: (1, "append 3"), 2: (2, "pad"), 3: (0, "patch")}}
-MUTATIONS = {"only the winning sibling is read": "bits", "only the winning head is read": "bits",
-             "regions share a lane": "bits", "the longest tail wins": "appends",
-             "losing lines are not journalled": "appends", "a tail wins without its bytes": "appends",
-             "a change keeps its head": "deletes", "a change keeps losing values": "deletes",
-             "a delete clears the layer": "deletes", "layers are collected at once": "deletes",
-             "a head needs no root": "deletes", "deleted lines keep their rank": "deletes",
-             "gaps are shown": "third region", "unseen changes are dropped": "overtaken bits",
-             "a write builds on padding": "padding"}
-Counts = Dict[Tuple[int, int], int]  # The key is a lane and a bit.
-
-
-class Value(NamedTuple):
-    slot: int
-    line: Tuple[int, int] = (0, 0)  # The rank of the writer's region comes first.
-    cells: Tuple[int, ...] = ()
-    counts: Tuple[Tuple[Tuple[int, int], int], ...] = ()
-    layer: int = 0
-    dot: int = 0
+ZERO, ORIGINAL = -1, 0
+START = (ORIGINAL, ORIGINAL, ZERO)
+BITS = ("set", "clear")
+# Each scenario has its regions, its number of writes, its number of folds, and its commands with their cells.
+SCENARIOS = {
+    "ranges": (2, 3, 2, (("range", 0, 2), ("range", 1, 3))),
+    "appends": (2, 3, 2, (("append", 0, 0),)),
+    "overtaking": (3, 3, 0, (("append", 0, 0),)),
+    "appends and ranges": (2, 3, 1, (("append", 0, 0), ("range", 3, 5))),
+    "bits": (2, 3, 1, (("set", 2, 3), ("clear", 2, 3), ("delete", 0, 0))),
+    "deletes": (2, 3, 1, (("range", 0, 2), ("set", 2, 3), ("delete", 0, 0))),
+}
+MUTATIONS = {
+    "loser_shows_in_part": "ranges",
+    "fold_before_stable": "ranges",
+    "fold_out_of_order": "ranges",
+    "earlier_append_wins": "appends",
+    "run_loses_alone": "overtaking",
+    "fold_leaves_no_cut": "appends",
+    "clear_beats_set": "bits",
+    "bits_die_with_root": "bits",
+    "conversion_outlives_delete": "deletes",
+    "head_needs_no_root": "deletes",
+    "lost_extents_not_journalled": "deletes",
+}
 
 
 class Update(NamedTuple):
-    dot: int
+    dot: int  # This is also the timestamp.
     region: int
     seen: FrozenSet[int]
-    kind: str = ""
-    bit: int = 0
-    family: int = -1  # Bitmaps that begin on an absent key share this family.
-    layers: FrozenSet[int] = frozenset()  # The update's head names these layers.
-    replaced: FrozenSet[int] = frozenset()  # The update removes these siblings.
-    retired: FrozenSet[int] = frozenset()
-    values: Tuple[Value, ...] = ()
-    removed: FrozenSet[Value] = frozenset()
-    journal: FrozenSet[int] = frozenset()
-    log: Tuple[int, ...] = ()
+    kind: str
+    cells: range = range(0)
+    parent: int = 0  # This is the unfolded append on which the write rests.
+    string: Tuple[int, ...] = ()  # A write has left this string in its region, and a fold writes it as the base.
+    removes: FrozenSet[int] = frozenset()
+    cuts: FrozenSet[int] = frozenset()
+    journals: FrozenSet[int] = frozenset()
 
 
 Region = FrozenSet[Update]
 
 
-def writes_in(values: List[Value]) -> FrozenSet[int]:
-    return frozenset(dot for v in values if v.slot >= 0 for dot in (v.dot, *v.cells))
+def overlap(a: Update, b: Update) -> bool:
+    return a.cells.start < b.cells.stop and b.cells.start < a.cells.stop
+
+
+def are_rivals(a: Update, b: Update) -> bool:
+    return a.region != b.region and overlap(a, b) and a.dot not in b.seen and b.dot not in a.seen
+
+
+def overlay(base: Tuple[int, ...], patches: List[Update]) -> Tuple[int, ...]:
+    cells = dict(enumerate(base))
+    cells.update((cell, ZERO if p.kind == "clear" else p.dot) for p in patches for cell in p.cells)
+    return tuple(cells.get(cell, ZERO) for cell in range(max(cells, default=-1) + 1))
 
 
 class View:
     def __init__(self, region: Region, mutation: str) -> None:
-        self.region, self.mutation = region, mutation
+        self.mutation, self.updates = mutation, sorted(region)
         self.clock = frozenset(u.dot for u in region)
-        self.removed = {v for u in region for v in u.removed}
-        self.live = sorted({v for u in region for v in u.values} - self.removed)
-        replaced = {dot for u in region for dot in u.replaced}
-        self.stored = sorted(u for u in region if (u.layers or u.kind == "set") and u.dot not in replaced)
-        rooted = {v.layer for v in self.live if v.slot == ROOT or mutation == "a head needs no root"}
-        self.siblings = [u for u in self.stored if u.kind == "set" or u.layers & rooted]
-        self.heads = [u for u in self.siblings if u.family == self.siblings[-1].family]
-        read = self.heads[-1:] if mutation == "only the winning head is read" else self.heads
-        self.layers = frozenset(layer for u in read for layer in u.layers)
-        self.shown = [v for v in self.live if v.layer in self.layers]
+        self.deletes = [u for u in self.updates if u.kind == "delete"]
+        self.deleted = {dot for u in self.deletes for dot in u.seen}
+        self.writes = [u for u in self.updates if u.cells]
+        self.patches = [p for p in self.writes if not any(p.dot in u.removes for u in region)]
+        folds = [u for u in self.updates if u.kind == "fold" and u.dot not in self.deleted]
+        self.cuts = {dot for u in folds for dot in u.cuts}
+        # The root depends on the stub of the start value, which every delete has seen.
+        self.has_root = not self.deletes or (mutation == "head_needs_no_root" and bool(folds)) or (
+            mutation == "conversion_outlives_delete" and any(not p.seen for p in self.patches))
+        self.base = (folds[-1].string if folds else START) if self.has_root else ()
+        self.fates = {p.dot: self.fate(p) for p in self.patches}
+        self.shown = [p for p in self.patches if self.fates[p.dot] == "shown"]
+        self.string = overlay(self.base, self.shown)
+        self.listed = {p.dot for p in self.patches if self.fates[p.dot] in ("lost", "waiting")}
+        self.listed |= {dot for u in region for dot in u.journals}
 
-    def deletes_of(self, value: Value) -> int:
-        return sum(value.layer in u.retired and value.dot in u.seen for u in self.region)
+    def support(self, p: Update) -> str:
+        if not p.parent or self.mutation == "run_loses_alone":
+            return "shown"
+        if p.parent in self.cuts:
+            return "lost"
+        for parent in self.patches:
+            if parent.dot == p.parent:
+                return self.fate(parent)
+        return "shown" if p.string.index(p.dot) + (p.kind != "append") <= len(self.base) else "waiting"
 
-    def counts(self, slot: int) -> Counts:
-        merged: Counts = {}
-        values = [v for v in self.shown if v.slot == slot]
-        for value in values[-1 if self.mutation == "only the winning sibling is read" else 0:]:
-            merged.update({at: max(count, merged.get(at, 0)) for at, count in value.counts})
-        return merged
+    def fate(self, p: Update) -> str:
+        if not self.has_root:
+            return "shown" if p.kind == "set" and self.mutation != "bits_die_with_root" else "lost"
+        if p.dot in self.cuts:
+            return "lost"
+        if self.support(p) != "shown":
+            return self.support(p)
+        for q in (q for q in self.patches if q != p and overlap(p, q)):
+            if p.kind == q.kind == "append":
+                if (q.dot > p.dot) != (self.mutation == "earlier_append_wins") and self.support(q) == "shown":
+                    return "lost"
+            elif p.kind in BITS and q.kind in BITS:
+                if are_rivals(p, q) and p.kind < q.kind and self.mutation != "clear_beats_set":
+                    return "moot"
+            elif are_rivals(p, q) and q.dot > p.dot and self.mutation != "loser_shows_in_part":
+                if (self.fate(q) if q.kind == "append" else self.support(q)) == "shown":
+                    return "lost"
+        return "shown"
 
-    def bits(self) -> Set[int]:
-        return {bit for slot in (0, 1) for (_, bit), count in self.counts(slot).items() if count % 2}
-
-    def cells(self, slot: int) -> Tuple[int, ...]:
-        by_length = slot == TAIL and self.mutation == "the longest tail wins"
-        demotes = self.mutation != "deleted lines keep their rank"
-        return max((v for v in self.shown if v.slot == slot), default=Value(0),
-                   key=lambda v: (-demotes * self.deletes_of(v), v.cells if by_length else v.line)).cells
-
-    def awaits_tail(self) -> bool:
-        return any(v.slot == TAIL and v.dot not in self.clock for v in self.removed)
-
-    def log(self) -> Tuple[int, ...]:
-        """Gaps are searched only if tails compete, or if a replaced tail has not arrived."""
-        log = tuple((self.cells(at // 2) + (ZERO, ZERO))[at % 2] for at in range(sum(self.cells(TAIL))))
-        is_unsettled = sum(v.slot == TAIL for v in self.shown) > 1 or self.awaits_tail()
-        return log[:(log + (ZERO,)).index(ZERO)] if is_unsettled and self.mutation != "gaps are shown" else log
-
-    def replace(self, update: Update, kept: FrozenSet[int] = frozenset()) -> Update:
-        """Removes the visible siblings, retires their layers, and journals the values that had lost."""
-        old = self.heads if kept and self.mutation == "a change keeps losing values" else self.siblings
-        retired = frozenset(layer for u in old for layer in u.layers) - kept
-        lost = writes_in([v for v in self.live if v.layer in retired]) | {u.dot for u in old if u not in self.heads}
-        return update._replace(replaced=frozenset(u.dot for u in old), retired=retired, journal=update.journal | lost)
-
-    def write(self, update: Update, values: List[Value]) -> Update:
-        """Each value goes to the first layer, and to every other layer that has its slot."""
-        layers = self.layers or frozenset([update.dot])
-        rows = tuple(v._replace(layer=layer, dot=update.dot) for v in values + [Value(ROOT)] * (not self.layers)
-                     for layer in sorted({min(layers)} | {o.layer for o in self.shown if o.slot == v.slot}))
-        old = {o for o in self.shown if any(o.slot == v.slot for v in values)}
-        update = update._replace(values=rows, removed=update.removed | old)
-        if self.layers and self.mutation == "a change keeps its head":
-            return update
-        family = self.heads[-1].family if self.layers else update.dot if update.log else -1
-        return self.replace(update._replace(layers=layers, family=family), layers)
-
-    def flip(self, update: Update, bit: int) -> Update:
-        counts = self.counts(bit // 2)
-        own = 0 if self.mutation == "regions share a lane" else 3 * min(self.layers, default=update.dot) + update.region
-        for at in [at for at in counts if at[1] == bit and counts[at] % 2] or [(own, bit)]:
-            counts[at] = counts.get(at, 0) + 1
-        return self.write(update._replace(kind="off" if bit in self.bits() else "on", bit=bit),
-                          [Value(bit // 2, counts=tuple(sorted(counts.items())))])
-
-    def write_end(self, update: Update, start: int, size: int) -> Update:
-        log, line = self.log()[:start] + (update.dot,) * size, (3 - update.region, update.dot)
-        old = [v for v in self.shown if v.slot >= start // 2]
-        lost = [] if self.mutation == "losing lines are not journalled" else old
-        values = [Value(slot, line, log[2 * slot:2 * slot + 2]) for slot in range(start // 2, (len(log) + 1) // 2)]
-        if update.kind == "append" or self.mutation != "a tail wins without its bytes":
-            values.append(Value(TAIL, line, (len(log),)))
-        return self.write(update._replace(log=log, removed=frozenset(old), journal=writes_in(lost) - set(log)), values)
-
-    def collect(self, update: Update, state: Tuple[Region, ...]) -> Iterator[Update]:
-        """A collection waits until all regions have the deletes, and their earlier updates are here."""
-        named = {layer for u in self.siblings for layer in u.layers}
-        for layer in sorted({layer for u in self.region for layer in u.retired} - named):
-            marks = {u.dot for u in self.region if layer in u.retired}
-            is_stable = all(marks <= {u.dot for u in other} and all(marks <= u.seen for u in other - self.region)
-                            for other in state)
-            rows = [v for v in self.live if v.layer == layer]
-            unseen = [v for v in rows if not self.deletes_of(v) and self.mutation != "unseen changes are dropped"]
-            if rows and (is_stable or update.kind == "drop" or self.mutation == "layers are collected at once"):
-                yield update._replace(removed=frozenset(rows), journal=writes_in(unseen))
-
-    def run(self, update: Update, operation: str, state: Tuple[Region, ...]) -> Iterator[Update]:
-        kind, _, number = operation.partition(" ")
-        update = update._replace(kind=kind)
-        if kind == "flip":
-            yield self.flip(update, int(number))
-        elif kind == "append":
-            yield self.write_end(update, len(self.log()), int(number))
-        elif kind == "overwrite" and len(self.log()) % 2:
-            yield self.write_end(update, len(self.log()) - 1, 1)
-        elif kind == "pad" and len(self.log()) == 4:  # The string grows behind its two full extents.
-            yield self.write(update, [Value(TAIL)])
-        elif kind == "patch" and any(u.kind == "pad" for u in self.region):
-            if not self.awaits_tail() or self.mutation == "a write builds on padding":
-                cells = ((self.cells(1) + (ZERO,))[0], update.dot)
-                yield self.write(update, [Value(1, (3 - update.region, update.dot), cells)])
-        elif kind == "set" or (kind == "delete" and self.siblings):
-            cleared = self.live if self.mutation == "a delete clears the layer" else []
-            yield self.replace(update._replace(family=update.dot, removed=frozenset(cleared)))
-        elif kind in ("collect", "drop"):
-            yield from self.collect(update, state)
-
-    def judge(self, regions: int) -> None:
-        require(ZERO not in self.log(), "a read shows bytes that nobody has written")
-        if any(u.seen - self.clock for u in self.region):
+    def write(self, u: Update) -> Iterator[Update]:
+        if u.kind == "delete":
+            yield u._replace(removes=self.clock, journals=frozenset(self.listed))
             return
-        require(ZERO not in self.cells(1), "padding has replaced appended bytes")
-        kinds = {u.kind for u in self.region}
-        deleted = {dot for u in self.region if u.kind in ("delete", "set", "overwrite") for dot in u.seen}
-        journal = {dot for u in self.region for dot in u.journal}
-        added = {u for u in self.region if u.kind == "on"
-                 and not any(o.kind == "off" and o.bit == u.bit and u.dot in o.seen for o in self.region)}
-        kept = deleted | journal | writes_in(self.live)
-        stored_bits = {bit for v in self.live for (_, bit), count in v.counts if count % 2}
-        require(all(u.dot in kept for u in self.region if u.log or (u in added and u.bit not in stored_bits)),
-                "a write has vanished")
-        if regions > 2 or "drop" in kinds:
+        if u.kind == "append":
+            u = u._replace(cells=range(len(self.string), len(self.string) + 1))
+        if u.kind in BITS:
+            if (self.string[2:3] in ((), (ZERO,))) == (u.kind == "clear"):
+                return
+            u = u._replace(removes=frozenset(p.dot for p in self.patches if p.kind in BITS))
+        elif not self.has_root:
             return
-        require({u.bit for u in added if u.dot not in deleted} <= self.bits(), "a bit is missing")
-        require("delete" in kinds or self.bits() <= {u.bit for u in added}, "a cleared bit is set")
-        require("delete" in kinds or "set" in kinds or self.log() in {()} | {u.log for u in self.region},
-                "no region has written this log")
-        writes = [u for u in self.region if u.kind != "collect"]
-        latest = sorted(u for u in writes if u.kind != "delete" and not any(u.dot in o.seen for o in writes))
-        require(self.siblings == latest, "the siblings differ from those of a whole string")
-        require(len(latest) != 1 or not latest[0].log or latest[0].dot in self.log(), "a change does not survive")
+        beneath = [p.dot for p in self.shown if p.kind == "append" and (overlap(p, u) or p.cells.stop == u.cells.start)]
+        yield u._replace(parent=max(beneath, default=0), string=overlay(self.string, [u]))
+
+    def fold(self, u: Update, stable: Set[int]) -> Iterator[Update]:
+        cuts = frozenset(p.dot for p in self.patches if p.kind == "append" and self.fates[p.dot] == "lost")
+        for p in self.patches if self.has_root else ():
+            taken = {p}
+            for q in reversed(self.patches if self.mutation != "fold_out_of_order" else []):
+                if any(q.dot < t.dot and (overlap(q, t) or q.dot == t.parent) for t in taken):
+                    taken.add(q)
+            if all(t.dot in stable for t in taken):
+                dots = frozenset(q.dot for q in self.patches if q in taken or self.fates[q.dot] == "moot")
+                yield u._replace(string=overlay(self.base, [q for q in self.shown if q in taken]), removes=dots,
+                                 cuts=frozenset() if self.mutation == "fold_leaves_no_cut" else cuts,
+                                 journals=dots & self.listed)
+        if not self.has_root and self.listed & stable:
+            lost = frozenset(self.listed & stable)
+            yield u._replace(removes=lost, journals=frozenset() if "journalled" in self.mutation else lost)
+
+    def judge(self, kinds: Set[str]) -> None:
+        require(not self.deletes or not set(self.string) & (self.deleted | {ORIGINAL}), "deleted bytes have returned")
+        if kinds == {"append"}:
+            require(self.string in [START] + [u.string for u in self.writes], "no region has written this log")
+        if any(not u.seen <= self.clock for u in self.updates):
+            return
+        unfolded = view_of(frozenset(u for u in self.updates if u.kind != "fold"), self.mutation)
+        require(self.string == unfolded.string, "a fold has changed the string")
+        for u in (u for u in self.writes if u.dot not in self.deleted):
+            followers = [o for o in self.writes if u.dot in o.seen and overlap(o, u)]
+            if u.kind in BITS:
+                require(u.kind == "clear" or bool(followers) or self.string[2:] not in ((), (ZERO,)), "a bit is lost")
+            elif u.dot in self.listed:
+                require(u.dot not in self.string, "a loser is visible")
+                require(bool(self.deletes) or any(are_rivals(u, o) and o.dot > u.dot for o in self.writes)
+                        or bool(self.listed & u.seen), "a write has lost although no later write overlaps it")
+            else:
+                cells = self.string[u.cells.start:u.cells.stop]
+                require(len(cells) == len(u.cells) and set(cells) <= {u.dot} | {o.dot for o in followers},
+                        "a write is neither whole nor listed")
+
+
+view_of = functools.lru_cache(maxsize=None)(View)
 
 
 def check(scenario: str, mutation: str) -> None:
-    regions, updates_max, first, operations = SCENARIOS[scenario]
-    views: Dict[Region, View] = {}
+    regions, writes_max, folds_max, commands = SCENARIOS[scenario]
+    writes_max += DEEPER and regions == 2
+    judged: Set[Region] = set()
 
     def moves(state: Tuple[Region, ...]) -> Iterator[Tuple[str, Tuple[Region, ...]]]:
         everything = sorted(frozenset().union(*state))
-        dot = len(everything)
+        folds = sum(u.kind == "fold" for u in everything)
         for at, region in enumerate(state):
-            if region not in views:
-                views.setdefault(region, View(region, mutation)).judge(regions)
-            view = views[region]
-            steps = {f"receive from {u.region}": u for u in reversed(everything) if u not in region}
-            for operation in operations if dot < updates_max + (DEEPER and scenario != "deletes") else ():
-                where, name = TURNS[operation].get(dot, (-1, "")) if operation in TURNS else (at, operation)
-                steps.update({name: u for u in view.run(Update(dot, at, view.clock), name, state) if where == at})
-            for name, update in steps.items():
-                yield f"{name} in {at}", (*state[:at], region | {update}, *state[at + 1:])
+            view = view_of(region, mutation)
+            if region not in judged:
+                judged.add(region)
+                view.judge({command[0] for command in commands})
+            steps = list({u.region: u for u in reversed(everything) if u not in region}.values())
+            blank = Update(len(everything) + 1, at, view.clock, "fold")
+            for kind, first, end in commands if len(everything) - folds < writes_max else ():
+                steps += view.write(blank._replace(kind=kind, cells=range(first, end)))
+            if at == 0 and folds < folds_max:
+                stable = {u.dot for u in frozenset.intersection(*state)
+                          if all(o in region or u.dot in o.seen for o in everything)}
+                steps += view.fold(blank, set(view.clock) if mutation == "fold_before_stable" else stable)
+            for u in steps:
+                yield f"{u.kind} {u.dot} in {at}", (*state[:at], region | {u}, *state[at + 1:])
 
-    start: Tuple[Region, ...] = (frozenset(View(frozenset(), "").run(Update(0, 0, frozenset()), first, ())),) * regions
+    start: Tuple[Region, ...] = (frozenset(),) * regions
     Graph(start, moves)
+    view_of.cache_clear()
 
 
 if __name__ == "__main__":
