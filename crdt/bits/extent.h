@@ -1,7 +1,7 @@
 #pragma once
 // An *extent* is one kibibyte of a string that is changed in place (rule 84 of
-// docs/internals/replication.md). The manual calls it a piece. tests/model/extent_model.py is the executable
-// specification.
+// docs/internals/replication.md). The manual calls it a piece. Lanes and lines matter only while
+// regions change extents directly, which they do before the cluster has agreed on format 16.
 //
 // A *lane* counts for each bit how often the bit was flipped, and lanes merge by the larger count, as in the
 // causal-length set (Yu and Rostad, 2020). A bit is 1 if its count is odd in any lane. A region sets bits in
@@ -55,8 +55,9 @@ class Extent {
   };
 
   Line line;
-  uint64_t end = 0;       // The writer's string reached at least this far.
-  uint64_t until_ms = 0;  // The writer expected the key to live this long.
+  uint64_t end = 0;  // The writer's string reached at least this far.
+  // The writer expected the key to live this long. The time is 0 if the extent only repeats earlier writes.
+  uint64_t until_ms = 0;
 
   BitPlane bits() const;
   // Returns whether no write has changed the extent since its string began.

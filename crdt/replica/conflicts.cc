@@ -114,8 +114,10 @@ std::vector<Conflict> conflicts_at(const Replica& replica, KeyView key, const Ro
 // which causes the key to be examined again.
 bool in_conflict(const Replica& replica, KeyView key, const RowName& place, bool* has_item_rows) {
   const ReadTime::Rewound any(replica.read_time());
-  if (place.tag == RowTag::extent)
+  if (place.tag == RowTag::extent) {
+    const ReadTime::Rewound then(replica.read_time(), renewal_of_heads({replica, key}));
     return ExtentLosses(KeyState(replica, key, KeyState::to_read)).has_any_at(slot_in(place.id));
+  }
   if (place.tag == RowTag::string) {
     const KeyState state(replica, key, KeyState::to_find_conflicts);
     if (has_item_rows != nullptr) *has_item_rows = state.has_item_rows();
@@ -215,7 +217,7 @@ ConflictPlaces find_conflicts(const Replica& replica, BytesView from, BytesView 
         rest = row_key;
         return false;
       }
-      if (tag == RowTag::extent && (has_layers || !items.is_plain(bytes)))
+      if (tag == RowTag::extent && (has_layers || is_patch_row(name_in(row_key)) || !items.is_plain(bytes)))
         slots.insert(slot_in(without_layer(name_in(row_key)).id));
       if (tag == RowTag::extent || items.is_plain(bytes)) return true;
       const RowName name = name_in(row_key);

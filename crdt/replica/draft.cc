@@ -68,6 +68,7 @@ void Draft::begin() {
   Rows& rows = *this;
   data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
   data_->copy_for_key(replica_, stored_.prefix());
+  data_->first_provisional_ = replica_.is_provisional(dot_) ? replica_.first_provisional_ : dot_;
   data_->digests_.turn_off();
   data_->ahead_ = replica_.ahead_;
   data_->counts_.lay_over(replica_, stored_.prefix());
@@ -390,8 +391,12 @@ Part Draft::part_for(const Part& seen) const {
     const bool is_seen = part.extra.contains(dot) || (part.context == 0 && replica_.clock_.contains(dot));
     if (is_seen && has_siblings) crdt::let_stand(part, dot);
   };
+  // A stub must not reach a replica before the extents that take the value's place.
+  const auto is_old_stub = [&](const Live& l) {
+    return l.is_head() && std::ranges::count(stored_.stored(part.name).live, l) > 0;
+  };
   for (const Live& l : row.live)
-    if (l.superseded && !l.is_field_timer)
+    if (l.superseded && !l.is_field_timer && !is_old_stub(l))
       insert_sorted(part.live, l);
     else if (!is_own(l.dot) && (!l.is_total() || part.context == 0))
       let_stand(l.dot);

@@ -210,7 +210,7 @@ void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
       leave_expired_sum(key, key.stored(part.name), actor_of(part.name), part);
     for (Live& l : part.live) {
       if (l.is_total()) incremented.push_back(part.name);
-      if (is_renewed && !l.standing && !l.is_field_timer) l.renewed_ms = key.replica().time();
+      if (is_renewed && !l.standing && !is_stub(l) && !l.is_field_timer) l.renewed_ms = key.replica().time();
     }
   }
   for (const RowName& name : incremented) continue_total(key, name, delta);
@@ -340,7 +340,9 @@ void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& 
     const auto continues_it = [&](const Live& l) {
       return has_root(l, dot) && find(part->live, l.dot) != nullptr;
     };
-    return !is_awaited(key, string, dot) && find(part->live, dot) == nullptr &&
+    const Live* kept = find(part->live, dot);
+    return !is_awaited(key, string, dot) &&
+           (kept == nullptr || is_stub(*kept) || find(key.stubs(), dot) != nullptr) &&
            std::ranges::none_of(string.live, continues_it);
   };
   std::vector<Dot> stand;
@@ -394,7 +396,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
     if (part.name.tag == RowTag::journal || part.name.tag == RowTag::extent) continue;
     if (part.name.tag == RowTag::field) leave_field_timers(key, part);
     for (Live& l : part.live) {
-      if (l.standing || l.is_field_timer) continue;
+      if (l.standing || l.is_field_timer || is_stub(l)) continue;
       l.until_ms = until;
       adds = adds || part.name.tag != RowTag::string;
       increments = increments || (l.is_total() && !is_item(part.name.tag));
@@ -492,7 +494,7 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
   const KeyState key(replica, name, KeyState::to_read);
   const Type type = key.type();
   if (type == Type::none || (until_ms == kNever && key.deadline() == kNever)) return Mutation{};
-  const Row string = key.stored(string_row());
+  const Row string = key.stored_string();
   const std::vector<Live>& siblings = key.string().live;
 
   Timer timer{dot, hlc, until_ms, !key.has_value(), {}};

@@ -76,7 +76,7 @@ class Removal {
   Removal(const KeyState& key, const Dot& dot, uint64_t from_ms, uint64_t to_ms, IdleTimers* idle = nullptr)
       : replica_(key.replica()),
         key_(key),
-        string_(key.stored(string_row())),
+        string_(key.stored_string()),
         from_ms_(from_ms),
         to_ms_(to_ms),
         idle_(idle),
@@ -161,7 +161,8 @@ class Removal {
 
   void record_expired_head(const Live& head) {
     if (head.until_ms <= replica_.time() || canary("expired_extents_not_journalled")) return;
-    loss_of_whole(key_, {key_, layers_of(head)}).journal(delta_, replica_.time() + kExpiryRecordMs);
+    loss_of_whole(key_, ExtentString::of_expired(key_, head))
+        .journal(delta_, replica_.time() + kExpiryRecordMs);
     unite_parts(delta_);
   }
 

@@ -1,8 +1,9 @@
 #include "crdt/replica/extent_layers.h"
 
 #include <algorithm>
-#include <map>
 #include <set>
+#include <string>
+#include <utility>
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
@@ -16,12 +17,7 @@ namespace {
 
 using MarkState = LayerMark::State;
 
-constexpr size_t kDeletesOfLayerMax = 4, kItemsBesideLayersMax = 10'000, kExtentsOfPortion = 500;
-constexpr uint64_t kLookAtMarksMs = 1'000;
-
-bool any_head_names(const std::vector<Live>& siblings, uint64_t layer) {
-  return std::ranges::any_of(siblings, [layer](const Live& l) { return names_layer(l, layer); });
-}
+constexpr size_t kDeletesOfLayerMax = 4, kItemsBesideLayersMax = 10'000;
 
 Part removal_of_row(const KeyRows& key, const RowName& name) {
   Part part{.name = name};
@@ -42,82 +38,26 @@ Part record_of_delete(const KeyRows& key, uint64_t layer, const Dot& dot) {
   return part;
 }
 
-void retire_these(const KeyState& key, const std::set<uint64_t>& layers, Delta& delta) {
-  const std::vector<LayerMark> marks = marks_of(key);
-  for (const uint64_t layer : layers) {
-    const auto old = std::ranges::find(marks, layer, &LayerMark::layer);
-    LayerMark mark{.layer = layer};
-    if (old != marks.end())
-      mark = {.layer = layer, .state = std::max(mark.state, old->state), .dots = old->dots};
-    delta.parts.push_back(mark.rewritten(delta.dot()));
-    delta.parts.push_back(record_of_delete(key, layer, delta.dot()));
+void drop_layer(const KeyState& key, uint64_t layer, Delta& delta) {
+  const LayerMark mark{.layer = layer, .dots = removal_of_row(key, mark_row(layer)).extra};
+  delta.parts.push_back(mark.rewritten(delta.dot()));
+  delta.parts.push_back(removal_of_row(key, root_row(layer)));
+  if (!canary("deleted_bits_return")) delta.parts.push_back(record_of_delete(key, layer, delta.dot()));
+}
+
+// A stub stays while a layer needs it. It also stays with its family, for a conversion that is in flight.
+void settle_stubs(const KeyState& key, const std::vector<Live>& staying, const std::set<uint64_t>& ended,
+                  Part& string) {
+  if (key.stubs().empty()) return;
+  DotSet needed;
+  for (const Live& head : staying)
+    for (const uint64_t layer : layers_of(head))
+      if (const std::optional<Live> root = root_of_layer(key, layer)) needed.join(source_in(*root).values);
+  for (const Live& stub : key.stubs()) {
+    const bool has_family = !ended.contains(family_of(stub)) &&
+                            std::ranges::any_of(staying, std::bind_front(are_of_one_family, stub));
+    has_family || needed.contains(stub.dot) ? let_stand(string, stub.dot) : remove_stub(stub, string);
   }
-  for (const Live* head : leading_heads(key.string()))
-    if (layers.contains(layers_of(*head).front())) journal_losses_of(key, *head, delta);
-}
-
-// The layers that one update has retired count as one string. The oldest string comes first.
-std::vector<std::vector<uint64_t>> retired_strings(const KeyState& key, const std::vector<LayerMark>& marks) {
-  std::map<Dot, std::pair<Bytes, std::vector<uint64_t>>> by_update;
-  for (const LayerMark& mark : marks) {
-    if (mark.state != MarkState::retired || any_head_names(key.string().live, mark.layer)) continue;
-    const DotSet::Entry& first = mark.dots.entries().front();
-    auto& [begun, layers] = by_update[{first.actor, first.last()}];
-    begun = std::max(begun, root_of_layer(key, mark.layer).value_or(Live()).value);
-    layers.push_back(mark.layer);
-  }
-  std::set<std::pair<Bytes, std::vector<uint64_t>>> by_age;
-  for (const auto& one : by_update) by_age.insert(one.second);
-  std::vector<std::vector<uint64_t>> strings;
-  strings.reserve(by_age.size());
-  for (const auto& one : by_age) strings.push_back(one.second);
-  return strings;
-}
-
-std::set<uint64_t> layers_beyond_bound(const KeyState& key, const std::vector<LayerMark>& marks) {
-  std::set<uint64_t> layers;
-  if (canary("retired_layers_unbounded")) return layers;
-  const auto strings = retired_strings(key, marks);
-  for (size_t i = kRetiredStringsKept; i + kRetiredStringsKept < strings.size(); ++i)
-    layers.insert(strings[i].begin(), strings[i].end());
-  return layers;
-}
-
-// The portion journals the changes that no delete had seen, and everything that a rootless head has left.
-void remove_portion(const KeyState& key, LayerMark mark, uint64_t now_ms, Delta& delta) {
-  const bool has_head = any_head_names(key.rootless_heads(), mark.layer);
-  const bool is_unused = !has_head && (mark.state == MarkState::staged || mark.state == MarkState::abandoned);
-  DotSet deleted;
-  if (!has_head)
-    for (const DotSet& seen : deletes_of_layer(key, mark.layer)) deleted.join(seen);
-  std::vector<ExtentLoss> losses;
-  uint64_t until_ms = now_ms + kExpiryRecordMs;
-  size_t left = kExtentsOfPortion;
-  ExtentString(key, std::vector{mark.layer}).walk(kReachSlot, kLastSlot, [&](const ExtentSlot& slot) {
-    Part& part = delta.parts.emplace_back(Part{.name = extent_row(mark.layer, slot.number)});
-    size_t rank = 0;
-    for (const ExtentSlot::Version& version : slot.versions) {
-      DotSet dots;
-      for (const auto& value : version.values) dots.insert(value.second);
-      part.extra.join(dots);
-      if (is_unused || slot.number < kFirstExtentSlot || deleted.covers(dots)) continue;
-      if (rank == losses.size()) losses.emplace_back();
-      losses[rank++].add(slot.number, version);
-      until_ms = std::max(until_ms, version.extent.until_ms);
-    }
-    return --left > 0;
-  });
-  if (!canary("unseen_extents_collected"))
-    for (const ExtentLoss& loss : losses) loss.journal(delta, until_ms);
-  delta.parts.push_back(removal_of_row(key, root_row(mark.layer)));
-  mark.state = is_unused ? MarkState::abandoned : MarkState::dropped;
-  mark.due_ms = kMarkDueAtOnce;
-  delta.parts.push_back(left == 0 ? mark.rewritten(delta.dot()) : mark.removal());
-  if (left == 0) return;
-  delta.parts.push_back(removal_of_row(key, deletes_row(mark.layer)));
-  for (const Live& head : key.rootless_heads())
-    if (names_layer(head, mark.layer))
-      delta.parts.emplace_back(Part{.name = string_row()}).extra.insert(head.dot);
 }
 
 }  // namespace
@@ -132,8 +72,8 @@ Part part_with_value(const RowName& row, Live&& value) {
 
 Part LayerMark::rewritten(const Dot& dot) const {
   Bytes value(1, static_cast<char>(state));
-  append_big_endian(value, restore);
-  append_big_endian(value, items);
+  if (state == State::staged)
+    for (const uint64_t number : {restore, items, content}) append_big_endian(value, number);
   Part part = part_with_value(mark_row(layer), {.dot = dot, .value = std::move(value), .until_ms = due_ms});
   part.extra = dots;
   return part;
@@ -148,16 +88,25 @@ std::vector<LayerMark> marks_of(const KeyRows& key) {
     key.replica().sweeps().strip(key.prefix(), name, row);
     if (row.live.empty()) return true;
     Live& highest = *std::ranges::max_element(row.live, {}, &Live::value);
-    highest.value.resize(1 + 2 * sizeof(uint64_t));
+    highest.value.resize(1 + 3 * sizeof(uint64_t));
     const BytesView value = highest.value;
     marks.push_back({slot_in(name.id), static_cast<MarkState>(value.front()), highest.until_ms,
-                     read_big_endian(value.substr(1, 8)), read_big_endian(value.substr(9))});
+                     read_big_endian(value.substr(1, 8)), read_big_endian(value.substr(9, 8)),
+                     read_big_endian(value.substr(17))});
     for (const Live& l : row.live) marks.back().dots.insert(l.dot);
     return true;
   };
   key.replica().rows().walk(row_key(key.prefix(), mark_row(0)), row_key(key.prefix(), root_row(0)),
                             std::cref(visit));
   return marks;
+}
+
+Part mark_of_patches(const KeyRows& key, uint64_t layer, const Dot& dot) {
+  const LayerMark mark{.layer = layer,
+                       .state = MarkState::patched,
+                       .due_ms = kMarkDueInTurn,
+                       .dots = removal_of_row(key, mark_row(layer)).extra};
+  return mark.rewritten(dot);
 }
 
 std::vector<uint64_t> stored_layers(const KeyRows& key) {
@@ -178,10 +127,55 @@ std::optional<Live> root_of_layer(const KeyRows& key, uint64_t layer) {
   return row && !row->live.empty() ? std::optional(std::move(row->live.front())) : std::nullopt;
 }
 
-Part new_root(uint64_t layer, const Dot& dot, Hlc of_head, Hlc now) {
-  Live root{.dot = dot, .hlc = of_head};
+Part new_root(uint64_t layer, const Dot& dot, Hlc of_start, Hlc now, const LayerSource& source) {
+  Live root{.dot = dot, .hlc = of_start};
   append_big_endian(root.value, now.value);
+  if (source.saved != 0 || !source.values.empty()) {
+    Writer writer(root.value);
+    writer.uint(source.saved);
+    write(writer, source.values);
+  }
   return part_with_value(root_row(layer), std::move(root));
+}
+
+LayerSource source_in(const Live& root) {
+  if (root.value.size() <= sizeof(uint64_t)) return {};
+  Reader reader(BytesView(root.value).substr(sizeof(uint64_t)));
+  return {reader.uint(), read_dot_set(reader)};
+}
+
+bool is_rooted(const KeyState& key, uint64_t layer) {
+  const std::optional<Live> root = root_of_layer(key, layer);
+  if (!root) return false;
+  const DotSet values = source_in(*root).values;
+  return values.empty() || canary("conversion_outlives_delete") ||
+         std::ranges::any_of(key.stubs(), [&values](const Live& stub) { return values.contains(stub.dot); });
+}
+
+std::vector<Live> expired_heads(const KeyState& key) {
+  std::vector<Live> heads;
+  for (const Row string = key.expired() ? key.stored_string() : Row(); const Live& l : string.live)
+    if (l.is_head() &&
+        key.lifetimes().has_passed(key.lifetimes().expiry_of(RowTag::string, string, l).until_ms))
+      heads.push_back(l);
+  return heads;
+}
+
+uint64_t hash_of_extent(uint64_t slot, const BitPlane& bits) {
+  return bits.is_zero() ? 0 : hash_of(std::to_string(slot), bits.bytes()).low;
+}
+
+// All formats give a new bitmap the same family.
+uint64_t family_of_value(BytesView value) {
+  uint64_t family = hash_of("0", "").low;
+  for (size_t at = 0; at < value.size(); at += kExtentBytes)
+    family += hash_of_extent(slot_at(at), BitPlane::of(value.substr(at)));
+  return family;
+}
+
+void remove_stub(const Live& stub, Part& string) {
+  std::erase_if(string.live, [&stub](const Live& l) { return l.dot == stub.dot; });
+  string.extra.insert(stub.dot);
 }
 
 std::vector<DotSet> deletes_of_layer(const KeyRows& key, uint64_t layer) {
@@ -194,16 +188,16 @@ std::vector<DotSet> deletes_of_layer(const KeyRows& key, uint64_t layer) {
   return deletes;
 }
 
-// -- Retiring
+DotSet deleted_in_layer(const KeyRows& key, uint64_t layer) {
+  DotSet deleted;
+  for (const DotSet& seen : deletes_of_layer(key, layer)) deleted.join(seen);
+  return deleted;
+}
+
+// -- Dropping
 
 bool clear_spares_layers(const KeyState& key) {
-  if (!key.has_items(RowTag::extent) || canary("delete_clears_layers")) return false;
-  const std::vector<LayerMark> marks = marks_of(key);
-  if (key.replica().origin().regions == 1 &&
-      std::ranges::count(marks, MarkState::staged, &LayerMark::state) == 0)
-    return false;
-  if (marks.size() >= kRetiredStringsMax && retired_strings(key, marks).size() >= kRetiredStringsMax)
-    return false;
+  if (std::ranges::count(marks_of(key), MarkState::staged, &LayerMark::state) == 0) return false;
   size_t items = 0;
   for (const Collection& one : kCollections)
     if (one.tag != RowTag::extent)
@@ -211,8 +205,7 @@ bool clear_spares_layers(const KeyState& key) {
   return items <= kItemsBesideLayersMax;
 }
 
-// The part of the header has seen nothing, and only says that the update deletes the key. An orphan gets no
-// record of this delete, so its collection will journal it.
+// The part of the header has seen nothing, and only says that the update deletes the key.
 void clear_beside_layers(const KeyState& key, Delta& delta) {
   bool has_items = false;
   const auto remove_item = [&](BytesView at, BytesView bytes) {
@@ -228,68 +221,51 @@ void clear_beside_layers(const KeyState& key, Delta& delta) {
   if (key.type() == Type::list)
     collection_type(RowTag::item).journal_version_conflicts(key, delta.dot(), delta.parts);
   delta.parts.push_back({.name = header_row()});
-  std::set<uint64_t> named;
-  for (const Row string = key.stored_string(); const Live& l : string.live)
-    if (find(key.rootless_heads(), l.dot) == nullptr)
-      for (const uint64_t layer : layers_of(l)) named.insert(layer);
-  retire_these(key, named, delta);
-  for (const LayerMark& mark : marks_of(key)) named.insert(mark.layer);
-  for (const uint64_t layer : stored_layers(key))
-    if (!named.contains(layer)) delta.parts.push_back(LayerMark{.layer = layer}.rewritten(delta.dot()));
+  ExtentLosses(key).journal_all(delta);
+  std::vector<uint64_t> layers = stored_layers(key);
+  for (const LayerMark& mark : marks_of(key))
+    if (mark.state == MarkState::staged) std::erase(layers, mark.layer);
+  for (const uint64_t layer : layers) drop_layer(key, layer, delta);
   unite_parts(delta);
 }
 
 void retire_layers(const KeyState& key, const Row& string, Delta& delta) {
-  if (std::ranges::none_of(string.live, &Live::is_head)) return;
-  const Part* part = find_part(delta, string_row());
+  if (key.stubs().empty() && std::ranges::none_of(string.live, &Live::is_head)) return;
+  Part* part = find_part(delta, string_row());
   if (part == nullptr || find_part(delta, header_row()) != nullptr) return;
-  std::set<uint64_t> layers;
-  for (const Live& l : string.live) {
-    const bool is_seen = part->context != Part::kNoContext || part->extra.contains(l.dot);
-    if (!is_seen || find(part->live, l.dot) != nullptr) continue;
-    for (const uint64_t layer : layers_of(l))
-      if (!any_head_names(part->live, layer) && find_part(delta, root_row(layer)) == nullptr &&
-          find_part(delta, mark_row(layer)) == nullptr)
+  const auto stays = [part](const Live& l) {
+    return (part->context == Part::kNoContext && !part->extra.contains(l.dot)) ||
+           find(part->live, l.dot) != nullptr;
+  };
+  std::vector<Live> staying;
+  for (const std::vector<Live>* siblings : {&string.live, &std::as_const(part->live)})
+    std::ranges::copy_if(*siblings, std::back_inserter(staying),
+                         [&](const Live& l) { return l.is_head() && stays(l); });
+  std::set<uint64_t> layers, ended;
+  for (const Live& l : string.live)
+    for (const uint64_t layer : layers_of(l)) {
+      if (any_head_names(staying, layer)) continue;
+      // A layer without a root keeps its lost changes, unless it has bits that the update removes.
+      const bool has_root = is_rooted(key, layer);
+      if (has_root) ended.insert(family_of(l));
+      if (find_part(delta, root_row(layer)) == nullptr && (has_root || has_surviving_bits(key, layer)))
         layers.insert(layer);
-  }
+    }
+  if (part->context != Part::kNoContext || !ended.empty() || staying.empty())
+    settle_stubs(key, staying, ended, *part);
   if (layers.empty()) return;
-  retire_these(key, layers, delta);
+  for (const uint64_t layer : layers) drop_layer(key, layer, delta);
+  ExtentLosses(key).journal_all(delta, &layers);
   unite_parts(delta);
 }
 
-// -- Collecting
-
-// An expired head keeps its layers, because another region may have extended its TTL.
-Collected collect_layers(const Replica& replica, KeyView name, const Dot& dot, const Collectable& allowed) {
-  const uint64_t now_ms = replica.time();
-  const ReadTime::Rewound any(replica.read_time());
-  const KeyState key(replica, name, KeyState::to_read);
-  const std::vector<LayerMark> marks = marks_of(key);
-  const std::set<uint64_t> surplus = layers_beyond_bound(key, marks);
-  Collected out;
-  Delta delta = key.begin_delta(dot);
-  for (const LayerMark& mark : marks) {
-    const bool is_due = mark.state == MarkState::staged
-                            ? mark.due_ms <= now_ms
-                            : allowed.stable.covers(mark.dots) || canary("layer_collected_early");
-    const bool is_needed = any_head_names(key.string().live, mark.layer);
-    // A root that is still in flight would outlive the collection, and show the string with gaps.
-    const bool must_go =
-        mark.state > MarkState::retired ||
-        ((allowed.is_disk_full || surplus.contains(mark.layer)) && root_of_layer(key, mark.layer));
-    if ((is_due || allowed.is_disk_full) && is_needed)
-      delta.parts.push_back(mark.removal());
-    else if ((is_due || must_go) && !is_needed && delta.parts.size() < kExtentsOfPortion)
-      remove_portion(key, mark, now_ms, delta);
-    // The time is rounded, so that several entries of the key in the expiry index become one.
-    out.next_ms =
-        std::min(out.next_ms, std::max(mark.due_ms, (now_ms / kLookAtMarksMs + 1) * kLookAtMarksMs));
-  }
-  if (delta.parts.empty()) return out;
-  delta.contexts.push_back(key.clock());
-  unite_parts(delta);
-  out.delta = std::move(delta);
-  return out;
+// An update that journals or cuts may reach a replica before the write that has won.
+bool only_tidies_layers(const std::vector<Part>& parts) {
+  const auto is_quiet = [](const Part& part) {
+    return part.name.tag == RowTag::extent && part.name != root_row(slot_in(part.name.id)) &&
+           (part.live.empty() || !is_patch_row(part.name));
+  };
+  return !parts.empty() && is_mark_row(parts.front().name) && std::ranges::all_of(parts, is_quiet);
 }
 
 }  // namespace atolldb::crdt

@@ -1,12 +1,12 @@
 #pragma once
 // The life of a layer of extents (rule 84 of docs/internals/replication.md).
 //
-// A concurrent change brings a new head that needs the string's other extents. An update that removes a head
-// therefore leaves the layer in place, and gives it a *mark*. The mark puts the key into the expiry index,
-// through which the coordinator collects the layer later.
+// A clear removes a layer like the items of a collection. Any other update that replaces the string removes
+// the layer's root, and records what it has seen. A *mark* puts the key into the expiry index, through which
+// the coordinator folds the layer's patches, or collects the layer.
 //
-// Invariant: a layer loses its root no later than the extents that its string shows. A collection is
-// therefore safe at any time. If it comes too early, it turns a concurrent change into a lost value.
+// Invariant: extents count only while their layer has its root, and nobody writes a root again. An extent
+// that repeats deleted bytes under a new dot therefore brings nothing back.
 
 #include <optional>
 #include <vector>
@@ -16,24 +16,22 @@
 
 namespace atolldb::crdt {
 
-// While a region is away, a key keeps so many of its oldest retired strings, and as many of its latest.
-inline constexpr size_t kRetiredStringsKept = 3;
-// If a key is too busy for collections, a delete that finds so many retired strings clears them all.
-inline constexpr size_t kRetiredStringsMax = 32;
 inline constexpr uint64_t kStagedLayerMs = 3'600'000;
 
 struct LayerMark {
   // On disk: never renumber. Among concurrent marks, the highest state counts.
   enum class State : uint8_t {
+    patched = 0,    // The layer may have patches.
     staged = 1,     // A restore is filling the layer, which has no head yet.
-    retired = 2,    // An update has removed a head of the layer.
+    retired = 2,    // A program before format 16 has removed a head, and has left the root.
     abandoned = 3,  // The collection of a staged layer has begun.
-    dropped = 4,    // The collection of a retired layer has begun.
+    dropped = 4,    // The string has been replaced.
   };
   uint64_t layer = 0;
-  State state = State::retired;
+  State state = State::dropped;
   uint64_t due_ms = kMarkDueAtOnce;
   uint64_t restore = 0, items = 0;  // A staged layer has so many items of this restore.
+  uint64_t content = 0;             // This is the sum of the hashes of those items.
   DotSet dots = {};
 
   Part removal() const { return {.name = mark_row(layer), .extra = dots}; }
@@ -41,21 +39,34 @@ struct LayerMark {
 };
 
 std::vector<LayerMark> marks_of(const KeyRows& key);
-// Returns the layers that have extents, whether or not they have a head.
+Part mark_of_patches(const KeyRows& key, uint64_t layer, const Dot& dot);
+// Returns the layers that have rows, whether or not they have a head.
 std::vector<uint64_t> stored_layers(const KeyRows& key);
-// A root has the timestamp of the layer's first head, and records when the layer has begun.
+// A root has the timestamp of the layer's start value.
 std::optional<Live> root_of_layer(const KeyRows& key, uint64_t layer);
-Part new_root(uint64_t layer, const Dot& dot, Hlc of_head, Hlc now);
+struct LayerSource {
+  uint64_t saved = 0;  // This number names the string that a restore has put back.
+  DotSet values = {};  // The layer has converted these equal values, and needs the stub of one of them.
+};
+Part new_root(uint64_t layer, const Dot& dot, Hlc of_start, Hlc now, const LayerSource& source);
+LayerSource source_in(const Live& root);
+bool is_rooted(const KeyState& key, uint64_t layer);
+std::vector<Live> expired_heads(const KeyState& key);
+// A family is that of the empty string plus the hashes of the start value's extents. Zeros add nothing.
+uint64_t hash_of_extent(uint64_t slot, const BitPlane& bits);
+uint64_t family_of_value(BytesView value);
+void remove_stub(const Live& stub, Part& string);
 // Returns the dots that each of the latest removals of the layer's heads had seen.
 std::vector<DotSet> deletes_of_layer(const KeyRows& key, uint64_t layer);
+DotSet deleted_in_layer(const KeyRows& key, uint64_t layer);
 // Returns a part that adds one value to a row of the tag `extent`.
 Part part_with_value(const RowName& row, Live&& value);
 
-// Returns whether a delete of the key has to spare the extents, and to name each item of a collection.
+// Returns whether a delete of the key has to spare a staged layer, and to name each item of a collection.
 bool clear_spares_layers(const KeyState& key);
 // Takes the place of KeyState::clear_items() for such a delete.
 void clear_beside_layers(const KeyState& key, Delta& delta);
-// Marks the layers of the heads that a delta without a clear removes from `string`, and journals their
+// Drops the layers of the heads that a delta without a clear removes from `string`, and journals their
 // losses.
 void retire_layers(const KeyState& key, const Row& string, Delta& delta);
 
@@ -63,12 +74,18 @@ struct Collectable {
   // All regions have these updates, and whatever they wrote before they had them has arrived here.
   const DotSet& stable;
   bool is_disk_full = false;
+  bool folds = true;  // This is true in only one region.
+  // A pass through the key's patches goes on at this row. Without a cursor, one call may pass all patches.
+  RowId* cursor = nullptr;
 };
 struct Collected {
   std::optional<Delta> delta;  // After this update, the caller should collect again.
   uint64_t next_ms = kNever;
+  bool has_more = false;  // The pass goes on, even if there is no update.
 };
-// Removes a portion of a marked layer that no string needs, or that exceeds a bound.
+// Folds a portion of the key's patches, or removes a portion of a marked layer that no string needs.
 Collected collect_layers(const Replica& replica, KeyView name, const Dot& dot, const Collectable& allowed);
+// Returns whether the parts are such work, and change no read on any replica.
+bool only_tidies_layers(const std::vector<Part>& parts);
 
 }  // namespace atolldb::crdt

@@ -26,7 +26,7 @@ constexpr size_t kSlotsOfRunMax = 8'000;
 constexpr size_t kLostBytesOfUpdateMax = 3 * kValueBytesMax;
 
 // Returns the slots that may have several values. The replica may know those of the first layer.
-std::set<uint64_t> contested_slots(const KeyRows& key, const ExtentString& string) {
+std::set<uint64_t> contested_slots(const KeyRows& key, const ExtentBase& string) {
   std::set<uint64_t> slots;
   const auto* named = key.replica().named_items().find(tag_begin(key.prefix(), RowTag::extent));
   if (named != nullptr)
@@ -43,14 +43,14 @@ std::set<uint64_t> contested_slots(const KeyRows& key, const ExtentString& strin
   return slots;
 }
 
-LostRuns losers_of(const KeyRows& key, const ExtentString& string) {
+LostRuns losers_of(const KeyRows& key, const ExtentBase& string) {
   LostRuns runs;
   for (const uint64_t number : contested_slots(key, string))
     if (number <= kLastSlot) runs.add(string.slot(number));
   return runs;
 }
 
-LostRuns run_from(const ExtentString& string, uint64_t place) {
+LostRuns run_from(const ExtentBase& string, uint64_t place) {
   LostRuns run;
   if (place > kFirstExtentSlot && place % kSlotsOfRunMax != 0 && string.slot(place - 1).versions.size() > 1)
     return run;
@@ -65,8 +65,7 @@ LostRuns run_from(const ExtentString& string, uint64_t place) {
 // The record is too small for the string, so it prefers the latest changes that no delete has seen.
 ExtentLoss loss_of_latest(const KeyState& key, const ExtentString& string) {
   DotSet deleted;
-  for (const uint64_t layer : string.layers())
-    for (const DotSet& seen : deletes_of_layer(key, layer)) deleted.join(seen);
+  for (const uint64_t layer : string.base().layers()) deleted.join(deleted_in_layer(key, layer));
   std::vector<std::tuple<bool, bool, Hlc, uint64_t>> slots;
   string.walk(kReachSlot, kLastSlot, [&](const ExtentSlot& slot) {
     const ExtentSlot::Version& shown = slot.versions.front();
@@ -80,7 +79,7 @@ ExtentLoss loss_of_latest(const KeyState& key, const ExtentString& string) {
   return loss;
 }
 
-void cut_last_extent(const ExtentString& string, Delta& delta) {
+void cut_last_extent(const ExtentBase& string, Delta& delta) {
   const ExtentSlot last = string.slot(slot_at(string.length()));
   if (string.length() % kExtentBytes == 0 || last.end() <= string.length()) return;
   Extent extent = last.versions.front().extent;
@@ -92,7 +91,7 @@ void cut_last_extent(const ExtentString& string, Delta& delta) {
 }
 
 // After its surplus is gone, a string that ends at a gap must not grow when the gap closes.
-void confirm_length(const KeyState& key, const ExtentString& string, Delta& delta) {
+void confirm_length(const KeyState& key, const ExtentBase& string, Delta& delta) {
   Extent tail = string.slot(kTailSlot).versions.front().extent;
   tail.end = string.length();
   for (const uint64_t layer : string.layers()) {
@@ -102,12 +101,105 @@ void confirm_length(const KeyState& key, const ExtentString& string, Delta& delt
   }
 }
 
+// Returns false if the visitor has done so.
+bool visit_lost_ranges(const Overlay& overlay, uint64_t from, uint64_t to, const PatchVisitor& visit) {
+  return !overlay.may_lose_ranges() || overlay.visit_ranges_between(from, to, [&](Patch&& patch) {
+    return overlay.fate(patch) != Fate::lost || visit(std::move(patch));
+  });
+}
+
+// Returns the end of the lost ranges that begin in the slot, or 0.
+uint64_t end_of_lost_ranges(const Overlay& overlay, uint64_t slot) {
+  if (slot < kFirstExtentSlot || slot > kLastSlot) return 0;
+  uint64_t end = 0;
+  visit_lost_ranges(overlay, 8 * offset_of_slot(slot), 8 * offset_of_slot(slot + 1), [&end](Patch&& patch) {
+    if (patch.first == patch.from) end = std::max(end, patch.to);
+    return true;
+  });
+  return end;
+}
+
+void append_losses(std::vector<ExtentLoss>& all, std::vector<ExtentLoss> more) {
+  std::erase_if(more, std::mem_fn(&ExtentLoss::is_empty));
+  std::ranges::move(more, std::back_inserter(all));
+}
+
 }  // namespace
+
+void ExtentLoss::mark_as_partial() {
+  if (!record_.value.starts_with(kMarkOfMore)) record_.value.insert(0, kMarkOfMore);
+}
+
+bool ExtentLoss::add(const Patch& write) {
+  Bytes& text = record_.value;
+  if (text.size() + write.bytes.size() > kLostTextBytesMax) return false;
+  if (is_empty() || record_.hlc < write.stamp)
+    std::tie(record_.loser, record_.hlc) = std::tie(write.dot, write.stamp);
+  end_ = std::max(end_, bytes_for_bits(write.to));
+  if (write.first % 8 == 0 && write.to % 8 == 0) {
+    text.append(write.is_append() ? "+" : "@").append(std::to_string(write.first / 8)).append(":");
+    text.append(std::to_string(write.bytes.size())).append(":").append(write.bytes);
+  } else {
+    text.append("b").append(std::to_string(write.first)).append(":");
+    text.append(std::to_string(write.to - write.first)).append(":");
+    for (uint64_t bit = write.first; bit < write.to; ++bit)
+      text += (write.bytes[bit / 8 - write.first / 8] & 0x80 >> bit % 8) != 0 ? '1' : '0';
+  }
+  text += ',';
+  return true;
+}
+
+bool LostPatches::add(Patch&& patch) {
+  bytes_ += sizeof patch + patch.bytes.size();
+  if (bytes_ > kLostBytesOfUpdateMax) return false;
+  patches_.push_back(std::move(patch));
+  return true;
+}
+
+bool LostPatches::add_orphan(Patch&& patch) {
+  using enum Patch::Kind;
+  is_orphan_ = true;
+  return patch.kind == clear_bit || patch.kind == growth || patch.kind == cut || add(std::move(patch));
+}
+
+std::vector<ExtentLoss> LostPatches::take() {
+  const auto group_of = [this](const Patch& patch) -> std::pair<uint64_t, uint64_t> {
+    if (is_orphan_ || patch.is_append()) return {kReachSlot, is_orphan_ ? 0 : patch.run};
+    return {slot_at(patch.from / 8), patch.region};
+  };
+  std::ranges::sort(patches_, {},
+                    [&](const Patch& one) { return std::tuple(group_of(one), one.order(), one.first); });
+  std::vector<ExtentLoss> losses;
+  for (auto next = patches_.begin(); next != patches_.end();) {
+    const auto first = next++;
+    Patch write = *first;
+    write.to = first->end();
+    const auto continues = [&](const Patch& patch) {
+      return patch.first == write.to && write.bytes.size() < kLostTextBytesMax / 2 &&
+             (write.is_append() ? patch.run == write.run : patch.order() == first->order());
+    };
+    for (; next != patches_.end() && continues(*next); ++next) {
+      write.bytes += next->bytes;
+      write.to = next->end();
+    }
+    const bool shares =
+        !losses.empty() && (group_of(*(first - 1)) == group_of(*first) || losses.size() > kSeparateRunsMax);
+    if (!shares || !losses.back().add(write)) losses.emplace_back(group_of(*first).first).add(write);
+    for (auto one = first; one != next; ++one) losses.back().values.emplace_back(one->row, one->dot);
+  }
+  if (std::exchange(bytes_, 0) > kLostBytesOfUpdateMax) losses.back().mark_as_partial();
+  patches_.clear();
+  return losses;
+}
+
+void LostPatches::journal(Delta& delta, uint64_t until_ms) {
+  for (const ExtentLoss& loss : take()) loss.journal(delta, until_ms);
+}
 
 bool ExtentLoss::add(uint64_t slot, const ExtentSlot::Version& version) {
   Bytes& text = record_.value;
   if (text.size() >= kLostTextBytesMax) {
-    if (!text.starts_with(kMarkOfMore)) text.insert(0, kMarkOfMore);
+    mark_as_partial();
     return false;
   }
   std::ranges::copy(version.values, std::back_inserter(values));
@@ -146,6 +238,7 @@ void ExtentLoss::journal(Delta& delta, uint64_t until_ms) const {
 }
 
 void ExtentLoss::remove(Delta& delta) const {
+  if (run) delta.parts.push_back(run->new_cut(delta.dot()));
   for (const auto& [row, dot] : values) delta.parts.emplace_back(Part{.name = row}).extra.insert(dot);
 }
 
@@ -183,14 +276,14 @@ ExtentLoss loss_of_whole(const KeyState& key, const ExtentString& string) {
   string.walk(kReachSlot, kLastSlot,
               [&](const ExtentSlot& slot) { return fits = loss.add(slot.number, slot.versions.front()); });
   if (!fits) loss = loss_of_latest(key, string);
-  for (const uint64_t layer : string.layers())
-    for (const RowName& name : {string_row(), mark_row(layer), root_row(layer), deletes_row(layer)})
+  for (const uint64_t layer : string.base().layers())
+    for (const RowName& name : {string_row(), root_row(layer), deletes_row(layer)})
       for (const Row row = key.stored(name); const Live& l : row.live)
         if (name != string_row() || names_layer(l, layer)) loss.values.emplace_back(name, l.dot);
   return loss;
 }
 
-ExtentLoss surplus_of(const ExtentString& string) {
+ExtentLoss surplus_of(const ExtentBase& string) {
   ExtentLoss loss;
   string.walk_surplus([&](const ExtentSlot& slot) {
     if (!loss.add(slot.number, slot.versions.front())) return false;
@@ -205,69 +298,149 @@ ExtentLoss surplus_of(const ExtentString& string) {
 
 ExtentLosses::ExtentLosses(const KeyState& key) : key_(key) {
   if (!key.has_item_rows()) return;
-  std::vector<uint64_t> orphans = stored_layers(key);
-  if (orphans.empty()) return;
+  orphans_ = stored_layers(key);
+  if (orphans_.empty()) return;
   for (const Live* head : leading_heads(key.string())) {
-    const ExtentString& string = strings_.emplace_back(key, *head);
-    if (head != winning_head(key.string()) && string.length() > kValueBytesMax)
-      hidden_.push_back(strings_.size() - 1);
+    Family& family = families_.emplace_back(Family{ExtentString(key, *head), false, head->until_ms});
+    family.is_hidden = head != winning_head(key.string()) && family.string.length() > kValueBytesMax;
+    for (const uint64_t layer : family.string.base().layers()) std::erase(orphans_, layer);
   }
-  for (const Row stored = key.stored_string(); const Live& l : stored.live)
-    if (find(key.rootless_heads(), l.dot) == nullptr)
-      for (const uint64_t layer : layers_of(l)) std::erase(orphans, layer);
-  if (orphans.empty() || canary("orphan_extents_ignored")) return;
+  if (canary("orphan_extents_ignored")) orphans_.clear();
+  if (orphans_.empty()) return;
+  for (const Live& head : expired_heads(key))
+    std::erase_if(orphans_,
+                  [&](uint64_t layer) { return names_layer(head, layer) && is_rooted(key, layer); });
+  // Each change brings a head, and marks its patches. A layer without either has only what was replaced.
   for (const LayerMark& mark : marks_of(key))
-    if (std::ranges::none_of(key.rootless_heads(),
-                             [&mark](const Live& l) { return names_layer(l, mark.layer); }))
-      std::erase(orphans, mark.layer);
-  for (const uint64_t layer : orphans) {
-    hidden_.push_back(strings_.size());
-    strings_.emplace_back(key, std::vector{layer});
+    if (mark.state != LayerMark::State::patched &&
+        std::ranges::count(key.rootless_layers(), mark.layer) == 0 &&
+        (mark.state != LayerMark::State::dropped || mark.dots.is_one_dot()))
+      std::erase(orphans_, mark.layer);
+}
+
+// Unless the caller wants all, the search ends with the first lost row.
+std::vector<ExtentLoss> ExtentLosses::of_orphan(uint64_t layer, bool wants_all) const {
+  const DotSet deleted = deleted_in_layer(key_, layer);
+  const bool has_bits =
+      any_head_names(key_.string().live, layer) || any_head_names(expired_heads(key_), layer);
+  LostPatches patches;
+  scan_patches(key_, layer, has_bits ? kLastSetBitSlot + 1 : kFirstPatchSlot, kLastPatchSlot,
+               [&](Patch&& patch) {
+                 return deleted.contains(patch.dot) ||
+                        (patches.add_orphan(std::move(patch)) && (wants_all || patches.empty()));
+               });
+  std::vector<ExtentLoss> losses = patches.take();
+  if (!wants_all && !losses.empty()) return losses;
+  ExtentLoss changes;
+  ExtentBase(key_, {layer}).walk(kFirstExtentSlot, kLastSlot, [&](const ExtentSlot& slot) {
+    const ExtentSlot::Version& version = slot.versions.front();
+    return !version.is_unseen_change(deleted) || (changes.add(slot.number, version) && wants_all);
+  });
+  if (const std::optional<Live> root = root_of_layer(key_, layer))
+    changes.values.emplace_back(root_row(layer), root->dot);
+  append_losses(losses, {std::move(changes)});
+  return losses;
+}
+
+// Returns the family's losses of the place kReachSlot.
+std::vector<ExtentLoss> ExtentLosses::of_family(const Family& family) const {
+  const ExtentString& string = family.string;
+  std::vector<ExtentLoss> losses;
+  append_losses(losses, {family.is_hidden ? loss_of_whole(key_, string) : surplus_of(string.base())});
+  for (const Overlay::Run& run : string.overlay().runs()) {
+    LostPatches appends;
+    string.overlay().visit_run(run, run.shown,
+                               [&appends](Patch&& one) { return appends.add(std::move(one)); });
+    for (ExtentLoss& loss : appends.take()) losses.emplace_back(std::move(loss)).run = run;
   }
+  return losses;
 }
 
 bool ExtentLosses::has_any_at(uint64_t place) const {
-  if (place == kReachSlot)
-    return !hidden_.empty() || std::ranges::any_of(strings_, &ExtentString::has_surplus);
-  return std::ranges::any_of(
-      strings_, [place](const ExtentString& one) { return one.slot(place).versions.size() > 1; });
+  const auto has_loss = [place](const Family& family) {
+    const ExtentString& string = family.string;
+    if (place != kReachSlot)
+      return string.base().slot(place).versions.size() > 1 || end_of_lost_ranges(string.overlay(), place) > 0;
+    return family.is_hidden || string.has_surplus() ||
+           std::ranges::any_of(string.overlay().runs(),
+                               [](const Overlay::Run& run) { return run.shown < run.end; });
+  };
+  const auto has_changes = [this](uint64_t layer) { return !of_orphan(layer, false).empty(); };
+  return std::ranges::any_of(families_, has_loss) ||
+         (place == kReachSlot && std::ranges::any_of(orphans_, has_changes));
 }
 
 std::vector<ExtentLoss> ExtentLosses::at(uint64_t place) const {
   std::vector<ExtentLoss> losses;
-  for (size_t i = 0; i < strings_.size(); ++i) {
-    if (place != kReachSlot)
-      std::ranges::copy(run_from(strings_[i], place).all(), std::back_inserter(losses));
-    else
-      losses.push_back(std::ranges::binary_search(hidden_, i) ? loss_of_whole(key_, strings_[i])
-                                                              : surplus_of(strings_[i]));
+  if (place == kReachSlot) {
+    for (const Family& family : families_) append_losses(losses, of_family(family));
+    for (const uint64_t layer : orphans_) append_losses(losses, of_orphan(layer, true));
+    return losses;
   }
-  std::erase_if(losses, std::mem_fn(&ExtentLoss::is_empty));
+  for (const Family& family : families_) {
+    append_losses(losses, run_from(family.string.base(), place).all());
+    const Overlay& overlay = family.string.overlay();
+    LostPatches ranges;
+    visit_lost_ranges(
+        overlay, 8 * offset_of_slot(place), end_of_lost_ranges(overlay, place),
+        [&](Patch&& patch) { return slot_at(patch.from / 8) != place || ranges.add(std::move(patch)); });
+    append_losses(losses, ranges.take());
+  }
   return losses;
 }
 
 std::optional<uint64_t> ExtentLosses::place_after(uint64_t place) const {
   constexpr size_t kSlotsOfStep = 14;  // Three rounds of a walk read so many slots.
-  std::optional<uint64_t> next;
-  for (const ExtentString& string : strings_) {
+  const uint64_t first = std::max(place + 1, kFirstExtentSlot);
+  uint64_t next = kLastSlot + 1;
+  for (const Family& family : families_) {
+    const Overlay& overlay = family.string.overlay();
+    if (overlay.may_lose_ranges()) next = std::min(next, overlay.next_slot(first));
     size_t left = kSlotsOfStep;
-    string.walk(std::max(place + 1, kFirstExtentSlot), next.value_or(kLastSlot), [&](const ExtentSlot& slot) {
+    family.string.base().walk(first, next - 1, [&](const ExtentSlot& slot) {
       if (slot.versions.size() < 2 && --left > 0) return true;
       next = slot.number;
       return false;
     });
   }
-  return next;
+  return next <= kLastSlot ? std::optional(next) : std::nullopt;
 }
 
-void ExtentLosses::journal_all(Delta& delta) const {
-  if (strings_.empty()) return;
-  // The TTL of an orphan is unknown.
-  uint64_t until_ms = hidden_.empty() ? 0 : kNever;
-  for (const Live& l : key_.string().live) until_ms = std::max(until_ms, l.until_ms);
-  for (const ExtentLoss& loss : at(kReachSlot)) loss.journal(delta, until_ms);
-  for (const ExtentString& string : strings_) losers_of(key_, string).journal(delta, until_ms);
+void ExtentLosses::add_places_near(const Patch& write, std::set<uint64_t>& places) const {
+  for (const Family& family : families_)
+    visit_lost_ranges(family.string.overlay(), write.from, write.to, [&places](Patch&& lost) {
+      places.insert(slot_at(lost.from / 8));
+      return true;
+    });
+}
+
+void ExtentLosses::journal_all(Delta& delta, const std::set<uint64_t>* layers) const {
+  if (families_.empty() && orphans_.empty()) return;
+  const auto goes = [layers](uint64_t layer) { return layers == nullptr || layers->contains(layer); };
+  for (const Family& family : families_) {
+    const ExtentString& string = family.string;
+    if (std::ranges::none_of(string.base().layers(), goes)) continue;
+    for (const ExtentLoss& loss : of_family(family)) loss.journal(delta, family.until_ms);
+    losers_of(key_, string.base()).journal(delta, family.until_ms);
+    LostPatches ranges;
+    visit_lost_ranges(string.overlay(), 0, 8 * kBitmapBytesMax,
+                      [&ranges](Patch&& one) { return ranges.add(std::move(one)); });
+    ranges.journal(delta, family.until_ms);
+  }
+  for (const uint64_t layer : orphans_) {  // The TTL of an orphan is unknown.
+    if (!goes(layer)) continue;
+    for (const ExtentLoss& loss : of_orphan(layer, true)) loss.journal(delta, kNever);
+    losers_of(key_, ExtentBase(key_, {layer})).journal(delta, kNever);
+  }
   unite_parts(delta);
+}
+
+uint64_t renewal_of_heads(const KeyRows& key) {
+  uint64_t latest = 0;
+  for (const Row string = key.replica().dated() ? key.stored(string_row()) : Row();
+       const Live& l : string.live)
+    latest = std::max(latest, l.renewed_ms);
+  return latest;
 }
 
 void unite_parts(Delta& delta) {
@@ -300,10 +473,12 @@ void drop_extent_losses(const KeyState& key, const std::vector<Conflict>& confli
     }
   }
   if (!write.delta) return;
-  // A restore has rewritten the end of the string already.
-  const bool only_drops = only_removes(write.update());
+  // A restore that changes extents directly has rewritten the end of the string already.
+  const bool only_drops = std::ranges::all_of(write.update().parts, [](const Part& part) {
+    return part.name.tag != RowTag::extent || part.live.empty() || slot_in(part.name.id) > kLastSlot;
+  });
   for (const Live* head : leading_heads(key.string())) {
-    const ExtentString string(key, *head);
+    const ExtentBase string = ExtentString(key, *head).base();
     const ExtentLoss surplus = only_drops ? surplus_of(string) : ExtentLoss();
     if (surplus.is_empty() || std::ranges::count(conflicts, name_of(surplus.record()), record_row) == 0)
       continue;
@@ -311,13 +486,6 @@ void drop_extent_losses(const KeyState& key, const std::vector<Conflict>& confli
     if (string.is_cut()) confirm_length(key, string, write.update());
   }
   unite_parts(write.update());
-}
-
-void journal_losses_of(const KeyState& key, const Live& head, Delta& delta) {
-  const ExtentString string(key, head);
-  const bool is_hidden = &head != winning_head(key.string()) && string.length() > kValueBytesMax;
-  (is_hidden ? loss_of_whole(key, string) : surplus_of(string)).journal(delta, head.until_ms);
-  losers_of(key, string).journal(delta, head.until_ms);
 }
 
 }  // namespace atolldb::crdt

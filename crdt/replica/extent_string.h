@@ -1,6 +1,5 @@
 #pragma once
-// Reads a string in extents (crdt/rows/extent_ids.h). The common rules merge its rows, and a read then merges
-// the siblings that all layers of the string have in a slot. Extent rows have no expiry times.
+// Reads a string in extents (crdt/rows/extent_ids.h): its extents, overlaid with the patches that count.
 
 #include <functional>
 #include <optional>
@@ -8,30 +7,12 @@
 #include <vector>
 
 #include "crdt/encoding/sizes.h"
+#include "crdt/replica/extent_base.h"
+#include "crdt/replica/extent_overlay.h"
 #include "crdt/replica/key_state.h"
 #include "crdt/rows/extent_ids.h"
 
 namespace atolldb::crdt {
-
-// The merged values of one slot.
-struct ExtentSlot {
-  struct Version {
-    Extent extent;
-    Dot dot;  // The dot and the timestamp are those of the latest write.
-    Hlc hlc;
-    std::vector<std::pair<RowName, Dot>> values;
-  };
-  uint64_t number = 0;
-  // There is one version for each line, and the winner comes first. Original bytes give way to a
-  // line that has replaced them.
-  std::vector<Version> versions = {};
-
-  void add(const RowName& row, const Live& value);
-  uint64_t end() const { return versions.empty() ? 0 : versions.front().extent.end; }
-  // Returns the winner's bytes, as far as a string of this length has them. If the string reaches beyond the
-  // winner's end, the losers supply the rest.
-  BitPlane bits(uint64_t length = UINT64_MAX) const;
-};
 
 // Returns the winning sibling of a string row if that sibling is a head, and otherwise nullptr.
 const Live* winning_head(const Row& string);
@@ -40,45 +21,36 @@ std::vector<const Live*> leading_heads(const Row& string);
 
 class ExtentString {
  public:
-  // The key must outlive the object.
-  ExtentString(const KeyRows& key, std::vector<uint64_t> layers) : key_(&key), layers_(std::move(layers)) {}
+  // Reads the layers as if they had their roots. The key must outlive the object.
+  ExtentString(const KeyRows& key, std::vector<uint64_t> layers)
+      : key_(&key), base_(key, std::move(layers)) {}
   // Reads the family of `head`.
   ExtentString(const KeyState& key, const Live& head);
   // Returns the string that a read shows, if that string is in extents.
   static std::optional<ExtentString> shown_by(const KeyState& key);
+  static ExtentString of_expired(const KeyState& key, const Live& head);
 
-  const std::vector<uint64_t>& layers() const { return layers_; }
-  uint64_t length() const { return measures().length; }
-  // Returns the reach for the next head of the string, which then has this length.
-  uint64_t reach_for_head(uint64_t length) const { return has_tail() ? reach_of_heads_ : length; }
-  bool has_tail() const { return measures().has_tail; }
-  // Returns whether the string ends before its winning tail, because appended bytes are missing.
-  bool is_cut() const { return measures().is_cut; }
-  // Returns Errc::unavailable while padding may stand in the place of bytes that are still in flight.
-  Status check_arrived() const;
+  // The base has the layers with a root.
+  const ExtentBase& base() const { return base_; }
+  const std::vector<uint64_t>& rootless_layers() const { return rootless_; }
+  const Overlay& overlay() const;
+  uint64_t length() const;
+  bool has_surplus() const { return base_.has_surplus(); }
+  // These two show each extent as one version, which has the values of its patches, too.
   ExtentSlot slot(uint64_t number) const;
   // Visits the slots that have values, until the visitor returns false. The visitor may read rows.
   void walk(uint64_t first, uint64_t last, const std::function<bool(const ExtentSlot&)>& visit) const;
-  // Visits the slots behind the string's end, which a losing APPEND has left.
-  void walk_surplus(const std::function<bool(const ExtentSlot&)>& visit) const;
-  bool has_surplus() const;
   // Works like substr().
   Bytes bytes(uint64_t offset, uint64_t count) const;
 
  private:
-  struct Measures {
-    uint64_t length = 0;
-    bool has_tail = false, is_cut = false, awaits_bytes = false;
-  };
-  const Measures& measures() const;
-  uint64_t first_gap(uint64_t from, uint64_t to) const;
-  void demote_deleted(ExtentSlot& slot) const;
+  ExtentSlot patched(ExtentSlot stored) const;
 
   const KeyRows* key_;
-  std::vector<uint64_t> layers_;
-  uint64_t reach_of_heads_ = 0;
-  mutable std::optional<Measures> measures_;
-  mutable std::optional<std::vector<DotSet>> deletes_;
+  ExtentBase base_;
+  std::vector<uint64_t> rootless_;
+  mutable std::optional<Overlay> overlay_;
+  mutable std::optional<uint64_t> length_;
 };
 
 // Replaces each family's heads by one sibling with the string's bytes. A winner of more than `bytes_max`

@@ -15,36 +15,52 @@
 namespace atolldb::crdt {
 namespace {
 
-// A key with so many layers begins a family of its own, because each layer of a family slows its reads down.
-constexpr size_t kLayersOfFamilyMax = 32;
-// Two busy regions would each keep winning with their own string. One of the strings therefore gets this
-// lead.
-constexpr uint64_t kLeadOverRivalMs = 1'000;
-
 // The result is odd. Drafts use their provisional dots again, but not their timestamps.
 uint64_t number_of_write(const Dot& dot, Hlc hlc) {
   return hash_of(to_string(dot), std::to_string(hlc.value)).low | kFirstLayer | 1;
 }
 
-// A bitmap that survives a delete unites with the next bitmap of its key, and so gains a layer. After a
-// string with more layers than regions, all regions therefore derive another family.
-uint64_t family_after_deletes(const KeyState& key, uint64_t family) {
-  const std::vector<LayerMark> marks = marks_of(key);
-  for (const LayerMark& mark : marks)
-    if (std::cmp_greater(std::ranges::count(marks, mark.dots, &LayerMark::dots),
-                         key.replica().origin().regions))
-      family += mark.layer;
-  return family;
+// Returns the timestamp of the sibling's start value.
+Hlc start_of_sibling(const KeyState& key, const Live& sibling) {
+  if (!sibling.is_head()) return sibling.hlc;
+  Hlc latest;
+  for (const ExtentString string(key, sibling); const uint64_t layer : string.base().layers())
+    latest = std::max(latest, root_of_layer(key, layer).value_or(Live()).hlc);
+  return latest;
 }
 
-// Journals the large and sparse losers without their zeros, and returns the key without them.
-KeyState without_sparse_losers(const KeyState& key, Delta& delta) {
+// Two busy regions may each show their own string, and must not remove each other's. A change therefore keeps
+// the rivals that have begun later.
+DotSet later_rivals(const KeyState& key) {
+  const Live& winner = *winning_head(key.string());
+  const auto rank = [&key](const Live& l) {
+    return std::pair(start_of_sibling(key, l), l.is_head() ? family_of(l) : 0);
+  };
+  DotSet rivals;
+  for (const Live& l : key.string().live)
+    if (!are_of_one_family(l, winner) && rank(winner) < rank(l) && !canary("rivals_drop_each_other"))
+      rivals.insert(l.dot);
+  return rivals;
+}
+
+Live stub_of(const Live& whole, uint64_t family) {
+  return {.dot = whole.dot,
+          .superseded = true,
+          .form = ValueForm::head,
+          .hlc = whole.hlc,
+          .value = head_value(family, 0, {kNoLayer}, true)};
+}
+
+// Journals the large and sparse losers without their zeros, and returns the key without them and the `kept`
+// ones.
+KeyState without_sparse_losers(const KeyState& key, const DotSet& kept, Delta& delta) {
   constexpr size_t kSparseFromBytes = 64U << 10, kSparseRatio = 4;
   KeyState rest = key;
+  std::erase_if(rest.string().live, [&kept](const Live& l) { return kept.contains(l.dot); });
   for (const Live* head : leading_heads(key.string())) {
     const ExtentString string(key, *head);
-    if (head == winning_head(key.string()) || string.length() < kSparseFromBytes ||
-        string.length() > kValueBytesMax)
+    if (head == winning_head(key.string()) || kept.contains(head->dot) ||
+        string.length() < kSparseFromBytes || string.length() > kValueBytesMax)
       continue;
     const ExtentLoss loss = loss_of_whole(key, string);
     if (loss.is_empty() || kSparseRatio * loss.record().value.size() > string.length()) continue;
@@ -79,8 +95,7 @@ Result<Mutation> add_copied_extents(const KeyState& key, const Piece& piece, con
   if (begins ? key.type() != Type::none : winning_head(key.string()) == nullptr)
     return put_back_result(PutBackResult::other_list);
   ExtentWriter string(key, dot, hlc);
-  if (begins) string.begin(number_of_write(dot, hlc), hlc, kNever, false);
-  if (begins) string.grow(length_in(piece.items.front()));
+  if (begins) string.begin(length_in(piece.items.front()), hlc, kNever, false);
   if (Status added = add_extent_items(piece.items, string); !added) return added.error();
   std::optional<Delta> delta = string.finish();
   if (delta && key.replica().dated()) date(key.replica(), *delta, std::nullopt, false);
@@ -88,246 +103,188 @@ Result<Mutation> add_copied_extents(const KeyState& key, const Piece& piece, con
 }
 
 // Lets the writer continue a layer that has at least the items of `wanted`, and returns the layer's mark.
-std::optional<LayerMark> resume_staged(const KeyState& key, const LayerMark& wanted, uint64_t family,
+std::optional<LayerMark> resume_staged(const KeyState& key, const LayerMark& wanted, uint64_t saved,
                                        uint64_t until_ms, ExtentWriter& string) {
   for (const LayerMark& mark : marks_of(key)) {
     const bool fits = mark.state == wanted.state &&
                       (mark.items >= wanted.items || canary("restore_skips_pieces")) &&
                       (mark.restore == wanted.restore || canary("restore_into_other_string"));
     if (const std::optional<Live> root = fits ? root_of_layer(key, mark.layer) : std::nullopt) {
-      string.resume(mark.layer, family, root->hlc, until_ms);
+      string.resume(mark, *root, saved, until_ms);
       return mark;
     }
   }
   return std::nullopt;
 }
 
-bool is_first_head(const KeyState& key, const Live& head) {
-  return root_of_layer(key, layers_of(head).front()).value_or(Live()).hlc == head.hlc;
+// Returns the root of the layer into which a restore has put the saved string, if the head has such a layer.
+std::optional<Live> root_of_restore(const KeyState& key, const Live& head, uint64_t saved) {
+  for (const ExtentString string(key, head); const uint64_t layer : string.base().layers())
+    if (std::optional<Live> root = root_of_layer(key, layer);
+        root && (family_of(head) == saved || source_in(*root).saved == saved))
+      return root;
+  return std::nullopt;
 }
 
 }  // namespace
 
+// Nodes learn of a new format at different times, so a string that has patches keeps getting patches.
 ExtentWriter::ExtentWriter(const KeyState& key, const Dot& dot, Hlc hlc)
     : key_(key),
       dot_(dot),
       hlc_(hlc),
-      line_{hlc.value, raw(key.replica().origin().region)},
+      uses_patches_(key.replica().origin().has_patches ||
+                    std::ranges::any_of(key.string().live, may_have_patches)),
       stored_(ExtentString::shown_by(key).value_or(ExtentString(key, std::vector<uint64_t>()))),
-      layer_(stored_.layers().empty() ? 0 : stored_.layers().front()),
       length_(stored_.length()),
-      until_ms_(key.deadline()),
       delta_(key.begin_delta(dot)) {
   delta_.contexts.push_back(key.clock());
-}
-
-void ExtentWriter::begin(uint64_t family, Hlc stamp, uint64_t until_ms, bool clears) {
-  stored_ = ExtentString(key_, std::vector<uint64_t>());
-  layer_ = canary("heads_share_layer") ? kFirstLayer : number_of_write(dot_, hlc_);
-  length_ = 0;
-  until_ms_ = until_ms;
-  clears_ = clears;
-  family_ = family;
-  first_stamp_ = stamp;
-  delta_.parts.push_back(new_root(layer_, dot_, stamp, hlc_));
-  change(kReachSlot);
-}
-
-void ExtentWriter::resume(uint64_t layer, uint64_t family, Hlc stamp, uint64_t until_ms) {
-  stored_ = ExtentString(key_, std::vector{layer});
-  layer_ = layer;
-  length_ = stored_.length();
-  until_ms_ = until_ms;
-  family_ = family;
-  first_stamp_ = stamp;
-  has_changes_ = true;
-}
-
-void ExtentWriter::convert(Bytes value, Hlc stamp) {
-  const bool is_crowded = key_.has_item_rows() && stored_layers(key_).size() >= kLayersOfFamilyMax;
-  begin(is_crowded ? number_of_write(dot_, hlc_) : hash_of(std::to_string(stamp.value), value).low, hlc_,
-        until_ms_, false);
-  grow(value.size());
-  creates_key_ = !key_.has_value();
-  if (creates_key_ && key_.has_item_rows()) family_ = family_after_deletes(key_, family_);
-  converted_ = std::move(value);
-  has_changes_ = false;
-}
-
-ExtentWriter::OpenSlot& ExtentWriter::open(uint64_t slot) {
-  const auto [at, is_new] = open_.try_emplace(slot);
-  OpenSlot& opened = at->second;
-  if (!is_new) return opened;
-  opened.stored = stored_.slot(slot);
-  if (!opened.stored.versions.empty()) opened.extent = opened.stored.versions.front().extent;
-  if (slot < kFirstExtentSlot) return opened;
-  if (offset_of_slot(slot) < converted_.size()) {
-    opened.extent.overwrite(BitPlane::of(BytesView(converted_).substr(offset_of_slot(slot))), {});
-  } else if (opened.extent.end > stored_.length() || opened.stored.versions.size() > 1) {
-    const BitPlane shown = opened.stored.bits(stored_.length());
-    if (shown.words != opened.extent.bits().words) opened.extent.overwrite(shown, line_);
+  const Live* head = winning_head(key.string());
+  if (head != nullptr) family_ = family_of(*head);
+  // Surviving bits have no root, so their next change begins a layer beside them.
+  if (stored_.base().layers().empty()) {
+    open_layer(hlc, key.deadline(), {});
+    return;
   }
-  return opened;
+  layer_ = stored_.base().layers().front();
+  base_ = std::make_unique<BaseWriter>(key, stored_.base(), layer_, hlc, key.deadline(),
+                                       BaseWriter::Purpose::change, delta_);
 }
 
-Extent& ExtentWriter::change(uint64_t slot) {
-  OpenSlot& opened = open(slot);
+void ExtentWriter::open_layer(Hlc of_start, uint64_t until_ms, const LayerSource& source) {
+  layer_ = canary("heads_share_layer") ? kFirstLayer : number_of_write(dot_, hlc_);
+  delta_.parts.assign(1, new_root(layer_, dot_, of_start, hlc_, source));
+  const auto purpose = source.values.empty() ? BaseWriter::Purpose::start : BaseWriter::Purpose::copy;
+  base_ = std::make_unique<BaseWriter>(key_, ExtentBase(key_, {}), layer_, hlc_, until_ms, purpose, delta_);
+}
+
+void ExtentWriter::begin(uint64_t length, Hlc stamp, uint64_t until_ms, bool clears, uint64_t saved) {
+  stored_ = ExtentString(key_, std::vector<uint64_t>());
+  open_layer(stamp, until_ms, {uses_patches_ ? saved : 0});
+  base_->grow(length);
+  length_ = length;
+  family_ = uses_patches_ ? family_of_value({}) : saved != 0 ? saved : layer_;
+  first_stamp_ = stamp;
+  clears_ = clears;
   has_changes_ = true;
-  if (std::exchange(opened.is_changed, true)) return opened.extent;
-  // The bytes behind the string's end are lost now.
-  if (slot == slot_at(stored_.length()) && opened.extent.end > stored_.length() &&
-      length_ == stored_.length())
-    surplus_of(stored_).journal(delta_, until_ms_);
-  return opened.extent;
+}
+
+// If the layer was begun without patches, its mark lacks the hashes of the first items.
+void ExtentWriter::resume(const LayerMark& mark, const Live& root, uint64_t saved, uint64_t until_ms) {
+  layer_ = mark.layer;
+  stored_ = ExtentString(key_, std::vector{layer_});
+  delta_.parts.clear();
+  base_ = std::make_unique<BaseWriter>(key_, stored_.base(), layer_, hlc_, until_ms,
+                                       BaseWriter::Purpose::start, delta_);
+  length_ = base_->length();
+  uses_patches_ = source_in(root).saved != 0;
+  family_ = uses_patches_ ? family_of_value({}) : saved;
+  content_ = mark.content;
+  first_stamp_ = root.hlc;
+  has_changes_ = true;
+}
+
+// No other region can delete a value of this draft without seeing the root, so such a value needs no stub.
+void ExtentWriter::convert(Bytes value, Hlc stamp) {
+  family_ = uses_patches_ && !canary("equal_starts_are_rivals")
+                ? family_of_value(value)
+                : hash_of(std::to_string(stamp.value), value).low;
+  LayerSource source;
+  for (const Live& l : key_.string().live) {
+    if (!uses_patches_ || l.is_head() || l.value != value || key_.replica().is_provisional(l.dot)) continue;
+    source.values.insert(l.dot);
+    stubs_.push_back(stub_of(l, family_));
+  }
+  open_layer(stamp == Hlc() ? hlc_ : stamp, key_.deadline(), source);
+  length_ = value.size();
+  base_->start_with(std::move(value));
+  first_stamp_ = hlc_;
+  creates_key_ = !key_.has_value();
+}
+
+void ExtentWriter::add_original(uint64_t slot, const BitPlane& bits) {
+  if (!base_->add_original(slot, bits)) return;
+  if (uses_patches_) content_ += hash_of_extent(slot, bits);
+  has_changes_ = true;
 }
 
 Bytes ExtentWriter::read(uint64_t offset, size_t count) {
-  Bytes out;
-  for (uint64_t at = offset; out.size() < count; at = offset + out.size())
-    out += open(slot_at(at)).extent.bits().bytes().substr(at % kExtentBytes, count - out.size());
+  Bytes out = uses_patches_ && !first_stamp_ ? stored_.bytes(offset, count) : base_->read(offset, count);
+  out.resize(count);
+  patches_.apply(offset, out);
   return out;
-}
-
-// The longer string must not uncover the surplus of a losing APPEND.
-void ExtentWriter::lengthen(uint64_t length) {
-  const uint64_t before = std::exchange(length_, length);
-  if (first_stamp_ || before != stored_.length() || canary("growth_uncovers_surplus")) return;
-  const ExtentLoss surplus = surplus_of(stored_);
-  surplus.journal(delta_, until_ms_);
-  surplus.remove(delta_);
-  LostRuns losers;
-  if (!surplus.is_empty())
-    stored_.walk(slot_at(before + kExtentBytes - 1), kLastSlot, [&](const ExtentSlot& slot) {
-      losers.add(slot);
-      // A surplus that exceeds its record stays listed, as far as the string does not reach it.
-      if (offset_of_slot(slot.number) < length_)
-        for (const auto& [row, dot] : slot.versions.front().values)
-          delta_.parts.emplace_back(Part{.name = row}).extra.insert(dot);
-      return true;
-    });
-  losers.journal(delta_, until_ms_);
-  for (const ExtentLoss& loser : losers.all()) loser.remove(delta_);
-  if (const OpenSlot& last = open(slot_at(before));
-      last.extent.end > before || last.stored.versions.size() > 1)
-    change(slot_at(before));
 }
 
 void ExtentWriter::grow(uint64_t length) {
   if (length <= length_) return;
-  lengthen(length);
-  change(kReachSlot).end = length;
+  length_ = length;
+  has_changes_ = true;
+  if (!uses_patches_) base_->grow(length);
+}
+
+// Returns whether the write only prepares an empty string, and needs no patch.
+bool ExtentWriter::prepare(uint64_t offset, BytesView bytes) {
+  if (!uses_patches_ || length_ > 0) return false;
+  if (creates_key_ && offset == 0) {
+    family_ = family_of_value(bytes);
+    base_->start_with(Bytes(bytes));
+  } else if (bytes.find_first_not_of('\0') != BytesView::npos) {
+    return false;
+  }
+  grow(offset + bytes.size());
+  return true;
 }
 
 void ExtentWriter::append(BytesView bytes) {
-  lengthen(length_ + bytes.size());
-  Extent& tail = change(kTailSlot);
-  tail.line = line_;
-  tail.end = length_;
-  write(length_ - bytes.size(), bytes);
+  if (creates_key_ && prepare(0, bytes)) return;
+  uses_patches_ ? patches_.add(Patch::Kind::append, 8 * length_, 8 * (length_ + bytes.size()), bytes)
+                : base_->append(bytes);
+  grow(length_ + bytes.size());
 }
 
 void ExtentWriter::write(uint64_t offset, BytesView bytes) {
-  writes_bytes_ = true;
-  while (!bytes.empty()) {
-    Extent& extent = change(slot_at(offset));
-    BitPlane bits = extent.bits();
-    const size_t copied =
-        bytes.copy(bits.data() + offset % kExtentBytes, kExtentBytes - offset % kExtentBytes);
-    extent.overwrite(bits, canary("range_write_keeps_line") ? extent.line : line_);
-    bytes.remove_prefix(copied);
-    offset += copied;
-  }
+  if (!prepare(offset, bytes)) write_bits(Patch::Kind::range, 8 * offset, 8 * (offset + bytes.size()), bytes);
 }
 
-// A lane belongs to a layer, too, because a region may have flipped the bit in an earlier life of the key.
-void ExtentWriter::set_bit(uint64_t bit, bool value) {
-  const uint64_t lane = layer_ + (canary("regions_share_lane") ? 0 : 2 * uint64_t{line_.region});
-  change(slot_at(bit / 8)).set_bit(bit % (8 * kExtentBytes), value, lane);
-}
-
-void ExtentWriter::add_original(uint64_t slot, const BitPlane& bits) {
-  if (bits.is_zero()) return;
-  Extent original;
-  original.overwrite(bits, {});
-  if (stored_.slot(slot).versions.empty()) add_parts({slot}, original);
-}
-
-// The value goes to every layer that has the slot. Each layer thus stays whole if a DEL has seen only the
-// other heads.
-void ExtentWriter::add_parts(const ExtentSlot& stored, Extent& extent) {
-  if (stored.number >= kFirstExtentSlot) extent.end = std::min(length_, offset_of_slot(stored.number + 1));
-  extent.until_ms = until_ms_;
+void ExtentWriter::write_bits(Patch::Kind kind, uint64_t from, uint64_t to, BytesView bytes) {
+  grow(bytes_for_bits(to));
   has_changes_ = true;
-  losers_.add(stored);
-  const auto awaits_tail = [this](uint64_t layer) {
-    return !key_.clock().covers(key_.stored(extent_row(layer, kTailSlot)).context);
-  };
-  // A write in flight may still remove extents. The byte 1 in a tail makes readers search for such gaps.
-  if (stored.number == kTailSlot)
-    extent.overwrite(BitPlane::of(std::ranges::any_of(stored_.layers(), awaits_tail) ? "\1" : ""),
-                     extent.line);
-  std::map<RowName, DotSet> rows{{extent_row(layer_, stored.number), {}}};
-  for (const ExtentSlot::Version& version : stored.versions)
-    for (const auto& [row, dot] : version.values) rows[row].insert(dot);
-  for (auto& [row, replaced] : rows) {
-    Part& part =
-        delta_.parts.emplace_back(part_with_value(row, {.dot = dot_, .hlc = hlc_, .value = extent.encode()}));
-    part.extra = std::move(replaced);
-    if (stored.number == kTailSlot) continue;  // ExtentString::measures() relies on this exact context.
-    part.context = 0;
-    part.extra = key_.seen_item(row, first_stamp_ ? Row() : key_.stored(row)).extra;
-  }
+  const bool is_bit = kind == Patch::Kind::range && to - from == 1;
+  const bool is_one = (bytes.front() & 0x80 >> from % 8) != 0;
+  if (is_bit) kind = is_one ? Patch::Kind::set_bit : Patch::Kind::clear_bit;
+  if (uses_patches_) return patches_.add(kind, from, to, bytes);
+  is_bit ? base_->set_bit(from, is_one) : base_->write(from / 8, bytes);
 }
 
-void ExtentWriter::add_extents() {
-  const auto is_changed = [this](uint64_t slot) { return open_.contains(slot) && open_.at(slot).is_changed; };
-  // Padding follows the earlier tail, and competes with no APPEND.
-  if (is_changed(kReachSlot) && !is_changed(kTailSlot) && (writes_bytes_ || stored_.has_tail()))
-    change(kTailSlot) = {};
-  // A concurrent APPEND changes the last extent, too. Its tail must lose if its bytes lose.
-  const uint64_t last = slot_at(length_);
-  if (length_ % kExtentBytes != 0 && is_changed(last) && open(last).extent.line.stamp != 0 &&
-      !canary("tail_wins_without_bytes")) {
-    Extent& tail = change(kTailSlot);
-    tail.line = open(last).extent.line;
-    tail.end = length_;
-  }
-  std::erase_if(open_, [](const auto& slot) { return !slot.second.is_changed; });
-  for (size_t at = 0; at < converted_.size(); at += kExtentBytes)
-    if (!open_.contains(slot_at(at)))
-      add_original(slot_at(at), BitPlane::of(BytesView(converted_).substr(at)));
-  for (; !open_.empty(); open_.erase(open_.begin()))
-    add_parts(open_.begin()->second.stored, open_.begin()->second.extent);
-  losers_.journal(delta_, until_ms_);
-}
-
-// Only bitmaps unite if regions create them concurrently. Other strings conflict as whole values.
+// Without patches, only bitmaps unite if regions create them concurrently, and their heads repeat the length,
+// because a bit may overtake the write that has made room for it.
 Live ExtentWriter::next_head() const {
   Live head{.dot = dot_, .form = ValueForm::head, .hlc = first_stamp_.value_or(hlc_)};
+  const uint64_t family = creates_key_ && base_->writes_bytes() ? layer_ : family_ + content_;
   if (first_stamp_) {
-    head.value = head_value(creates_key_ && writes_bytes_ ? layer_ : family_, 0, {layer_});
+    head.value = head_value(family, 0, {layer_}, uses_patches_);
     return head;
   }
-  const Live& winner = *winning_head(key_.string());
-  const auto is_lower_rival = [&winner](const Live& l) {
-    return l.is_head() && family_of(l) < family_of(winner);
-  };
-  const Hlc ahead = Hlc::from_wall(hlc_.wall_ms() + kLeadOverRivalMs);
-  const bool leads =
-      std::ranges::any_of(key_.string().live, is_lower_rival) && !canary("rival_strings_persist");
-  head.hlc = leads ? ahead : std::clamp(winner.hlc, hlc_, ahead);
-  head.value =
-      head_value(family_of(winner), writes_bytes_ ? 0 : stored_.reach_for_head(length_), stored_.layers());
+  const ExtentBase& base = stored_.base();
+  std::vector<uint64_t> layers = base.layers();
+  if (layers.empty()) layers.push_back(layer_);
+  for (const uint64_t layer : stored_.rootless_layers())
+    if (key_.awaits_heads() || has_surviving_bits(key_, layer)) layers.push_back(layer);
+  const uint64_t reach = uses_patches_ || base.has_tail() ? base.reach_of_heads() : length_;
+  if (key_.string().live.size() > 1)
+    head.hlc = std::max(hlc_, Hlc{winning_head(key_.string())->hlc.value + 1});
+  head.value = head_value(family, base_->writes_bytes() ? 0 : reach, layers, uses_patches_);
   return head;
 }
 
 // A change in place removes only the values that it has found. If it overtakes the conversion, the older
 // value therefore stays visible.
 void ExtentWriter::replace_values(std::optional<Live> head) {
-  const bool has_rivals = !first_stamp_ && key_.string().live.size() > 1;
-  Delta removal = clears_      ? key_.remove_all(dot_)
-                  : has_rivals ? without_sparse_losers(key_, delta_).remove_value(dot_)
-                               : key_.remove_value(dot_);
+  const bool has_siblings = !first_stamp_ && key_.string().live.size() > 1;
+  const DotSet kept = has_siblings ? later_rivals(key_) : DotSet();
+  Delta removal = clears_        ? key_.remove_all(dot_)
+                  : has_siblings ? without_sparse_losers(key_, kept, delta_).remove_value(dot_)
+                                 : key_.remove_value(dot_);
   Part& string = *find_part(removal, string_row());
   if (!first_stamp_ && !canary("early_head_removes_value")) {
     const Row found = key_.stored_string();
@@ -338,22 +295,33 @@ void ExtentWriter::replace_values(std::optional<Live> head) {
           (l.is_head() || !canary("write_in_place_keeps_losers")))
         string.extra.insert(l.dot);
   }
+  for (const Live& l : key_.string().live) {
+    if (kept.contains(l.dot)) let_stand(string, l.dot);
+    // Another region may be converting an equal start value, and needs its stub.
+    if (has_siblings && l.is_head() && family_of(l) == family_ && layers_of(l).empty() &&
+        !key_.replica().is_provisional(l.dot))
+      stubs_.push_back(stub_of(l, family_));
+  }
+  for (Live& stub : stubs_) insert_sorted(string.live, std::move(stub));
   if (head) insert_sorted(string.live, std::move(*head));
   retire_layers(key_, key_.string(), removal);
-  delta_.after = std::move(removal.after);
+  delta_.after.join(removal.after);
   std::ranges::move(removal.parts, std::back_inserter(delta_.parts));
 }
 
 std::optional<Delta> ExtentWriter::finish() {
   if (!has_changes_) return std::nullopt;
-  add_extents();
+  base_->finish();
+  if (length_ > std::max({stored_.length(), base_->length(), patches_.length()}))
+    patches_.add(Patch::Kind::growth, 8 * length_ - 1, 8 * length_, Bytes(1, '\0'));
+  if (!patches_.empty()) patches_.finish(key_, stored_, layer_, hlc_, delta_);
   if (first_stamp_ || !canary("change_keeps_head")) replace_values(next_head());
   unite_parts(delta_);
   return std::move(delta_);
 }
 
 Delta ExtentWriter::finish_staged() {
-  add_extents();
+  base_->finish();
   if (clears_) replace_values(std::nullopt);
   unite_parts(delta_);
   return std::move(delta_);
@@ -367,14 +335,13 @@ Result<Mutation> store_extents(const KeyState& key, const std::vector<PieceItem>
   for (const PieceItem& item : items)
     if (Status valid = piece_type(Type::extents).check(item); !valid) return valid.error();
   ExtentWriter string(key, dot, hlc);
-  string.begin(number_of_write(dot, hlc), hlc, kNever, clears);
-  string.grow(length_in(items.front()));
+  string.begin(length_in(items.front()), hlc, kNever, clears);
   if (Status added = add_extent_items(items, string); !added) return added.error();
   return Mutation{string.finish(), 1};
 }
 
 // The pieces fill a staged layer, and only the last piece adds the head. The string's family is a hash of its
-// saved content, so regions that restore the same string do not conflict.
+// content, so regions that restore the same string do not conflict.
 Result<Mutation> put_back_extents(Replica& replica, const PutBack& put, Hlc stamp, const Dot& dot, Hlc hlc) {
   if (!replica.origin().has_extents) return extents_need_upgrade();
   const uint64_t until_ms = from_piece_time(put.piece.until_ms);
@@ -383,25 +350,24 @@ Result<Mutation> put_back_extents(Replica& replica, const PutBack& put, Hlc stam
   if (put.context_items.empty()) return add_copied_extents(key, put.piece, dot, hlc);
   const SavedPortion portion = SavedPortion::of(put.context_items.front());
   const bool is_first = is_length_item(put.piece.items.front()), replaces = put.mode == PutBackMode::replace;
-  const uint64_t family = hash_of("saved", portion.string).low;
+  const uint64_t saved = hash_of("saved", portion.string).low;
   const Live* head = winning_head(key.string());
-  const bool is_restored = head != nullptr && family_of(*head) == family;
+  const std::optional<Live> restored = head != nullptr ? root_of_restore(key, *head, saved) : std::nullopt;
   if (!replaces && key.type() != Type::none)
-    return put_back_result(is_restored ? PutBackResult::equal : PutBackResult::other_list);
+    return put_back_result(restored ? PutBackResult::equal : PutBackResult::other_list);
 
   // The clear of a collection may take the staged layer along, so it comes first.
   const bool has_collection = key.type() > Type::string || !key.hidden_types().empty();
   const bool clears = replaces && is_first && (portion.is_last || has_collection);
   ExtentWriter string(key, dot, hlc);
   LayerMark mark{.state = LayerMark::State::staged,
-                 .restore = family + raw(replica.origin().region),
+                 .restore = saved + raw(replica.origin().region),
                  .items = portion.items_before};
-  if (const auto staged = clears ? std::nullopt : resume_staged(key, mark, family, until_ms, string)) {
+  if (const auto staged = clears ? std::nullopt : resume_staged(key, mark, saved, until_ms, string)) {
     mark = *staged;
   } else if (is_first) {
-    string.begin(family, stamp, until_ms, clears);
-    string.grow(length_in(put.piece.items.front()));
-  } else if (is_restored && is_first_head(key, *head)) {
+    string.begin(length_in(put.piece.items.front()), stamp, until_ms, clears, saved);
+  } else if (restored && restored->hlc == head->hlc) {
     return put_back_result(PutBackResult::equal);
   } else {
     return {Errc::invalid, "the node lacks the earlier pieces of the string; run the command again"};
@@ -410,6 +376,7 @@ Result<Mutation> put_back_extents(Replica& replica, const PutBack& put, Hlc stam
   const bool shows = portion.is_last || canary("restore_shows_beginning");
   Delta delta = shows ? string.finish().value_or(Delta()) : string.finish_staged();
   mark.layer = string.layer();
+  mark.content = string.content();
   mark.items = std::max<uint64_t>(mark.items, portion.items_before + put.piece.items.size());
   mark.due_ms = hlc.wall_ms() + kStagedLayerMs;
   if (!shows || !mark.dots.empty()) delta.parts.push_back(shows ? mark.removal() : mark.rewritten(dot));

@@ -55,6 +55,7 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
     for (const Fence& fence : row.fences) out.fences.push_back(fence.dot);
     for (Live& l : row.hidden)
       out.fenced_values.push_back({l.dot, l.hlc, l.is_head() ? Bytes() : std::move(l.value), l.until_ms});
+    std::erase_if(row.live, is_stub);
     if (row.live.empty()) return true;
     std::ranges::copy_if(row.live, std::back_inserter(heads), &Live::is_head);
     if (out.type == Type::none) out.type = key_type_of(name.tag);

@@ -61,6 +61,7 @@ struct Inspection {
   uint64_t element_count = 0;
   std::vector<InspectedField> fields;  // the first items with values
   uint64_t field_count = 0, extent_count = 0;
+  uint64_t patch_count = 0;                      // The marks of layers count, too.
   uint64_t extent_hash = 0;                      // This hash covers the counted extents.
   std::vector<Overwritten> journal;              // values that were overwritten unseen
   std::vector<std::pair<Dot, uint64_t>> timers;  // the dot and expiry time of each EXPIRE or PERSIST

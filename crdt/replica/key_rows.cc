@@ -259,6 +259,8 @@ Part KeyRows::seen_part(const RowName& row_name, const Row& row) const {
   part.extra = uncovered(row.context, row.live);
   for (const Live& head : rootless_heads_)
     if (row_name.tag == RowTag::string && !canary("write_removes_early_head")) let_stand(part, head.dot);
+  for (const Live& stub : stubs_)
+    if (row_name.tag == RowTag::string) let_stand(part, stub.dot);
   return part;
 }
 

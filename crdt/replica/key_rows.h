@@ -76,6 +76,8 @@ class KeyRows {
   bool has_item_at_any_time(const RowName& row_name) const;
   // Returns the key's timers. The reference is valid until the replica reads another key or changes.
   const Lifetimes& lifetimes() const;
+  // Only a KeyState knows the stubs of its string row (crdt/rows/extent_ids.h).
+  const std::vector<Live>& stubs() const { return stubs_; }
 
   // -- Building deltas. Context 0 of every mutator's delta is the replica's version vector.
 
@@ -96,6 +98,7 @@ class KeyRows {
   KeyView name_;
   Bytes prefix_;
   std::vector<Live> rootless_heads_;  // KeyState hides these siblings, so seen_part() leaves them standing.
+  std::vector<Live> stubs_;           // The same holds for these.
 
  private:
   template <bool kBack>

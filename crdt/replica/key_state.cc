@@ -97,7 +97,7 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
   if (replica.dated()) apply_time();
   has_item_rows_ = has_item_rows_ || sweeping;
   if (has_item_rows_ && first_collection_ == nullptr) find_first_collection(first_item_tag);
-  if (std::ranges::any_of(string_.row.live, &Live::is_head)) hide_rootless_heads();
+  if (std::ranges::any_of(string_.row.live, &Live::is_head)) resolve_heads();
 }
 
 void KeyState::describe_string(BytesView bytes) {
@@ -112,16 +112,10 @@ void KeyState::describe_string(BytesView bytes) {
                                   : decode_stored(string_row(), bytes);
 }
 
-// A head without any extents has nothing to wait for, so the next write removes it.
-void KeyState::hide_rootless_heads() {
-  const auto has_root = [this](uint64_t layer) { return root_of_layer(*this, layer).has_value(); };
-  std::erase_if(string_.row.live, [&](const Live& l) {
-    if (!l.is_head() || std::ranges::any_of(layers_of(l), has_root) || canary("head_needs_no_root"))
-      return false;
-    if (std::ranges::any_of(stored_layers(*this), [&l](uint64_t layer) { return names_layer(l, layer); }))
-      rootless_heads_.push_back(l);
-    return altered_ = true;
-  });
+Row KeyState::stored_string() const {
+  Row row = string_.present ? stored(string_row()) : Row();
+  if (!stubs_.empty()) std::erase_if(row.live, is_stub);
+  return row;
 }
 
 void KeyState::apply_time() {
@@ -259,6 +253,8 @@ bool KeyState::hides_many(const Collection& collection, size_t packed_from) cons
 }
 
 bool KeyState::clear_items(const Dot& dot, Delta& delta, size_t rows_max) const {
+  if (Part* string = stubs_.empty() ? nullptr : find_part(delta, string_row()))
+    for (const Live& stub : stubs_) remove_stub(stub, *string);
   if (has_item_rows_ && clear_spares_layers(*this)) {
     clear_beside_layers(*this, delta);
     return true;

@@ -53,10 +53,14 @@ class KeyState : public KeyRows {
   Row& string() { return string_.row; }
   // Locates the unexpired value that `to_describe` has left out of string(), if there is one.
   std::optional<ValueSpan> omitted() const { return string_.row.live.empty() ? std::nullopt : omitted_; }
-  // Returns the string row with its expired values.
-  Row stored_string() const { return string_.present ? stored(string_row()) : Row(); }
+  // Returns the string row with its expired values, and without its stubs.
+  Row stored_string() const;
   // string() omits these heads, because their layers are still in flight, or have been collected.
   const std::vector<Live>& rootless_heads() const { return rootless_heads_; }
+  // Unexpired heads name these layers, of which only the surviving bits count.
+  const std::vector<uint64_t>& rootless_layers() const { return rootless_layers_; }
+  // Returns whether a head has overtaken an earlier change of its string.
+  bool awaits_heads() const;
   const std::vector<HeldRow>& totals() const { return totals_; }
   // Whether item rows are stored, with or without a live dot.
   bool has_item_rows() const { return has_item_rows_; }
@@ -98,7 +102,8 @@ class KeyState : public KeyRows {
 
   void describe_string(BytesView bytes);
   void apply_time();
-  void hide_rootless_heads();
+  void resolve_heads();
+  std::optional<uint64_t> family_of_survivor(const Live& head) const;
   void find_first_collection(RowTag from);
   bool clear_item_rows(const Dot& dot, Part& header, Delta& delta, size_t rows_max) const;
 
@@ -106,6 +111,7 @@ class KeyState : public KeyRows {
   HeldRow string_;
   std::optional<ValueSpan> omitted_;
   std::vector<HeldRow> totals_;
+  std::vector<uint64_t> rootless_layers_;
   const Collection* first_collection_ = nullptr;  // that has items
   bool has_item_rows_ = false;
   bool has_lasting_item_ = false;  // The first item is live, and no TTL applies to it.

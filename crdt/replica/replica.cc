@@ -147,7 +147,6 @@ void Replica::reset() {
   waiting_ = {};
   retired_.clear();
   stable_floors_.clear();
-  lost_tails_.clear();
   scans_.end_all();
   pull_.reset();
   remembered_.reset();
@@ -165,7 +164,6 @@ void Replica::reset() {
 void Replica::copy_for_key(const Replica& base, const Bytes& prefix) {
   is_copy_ = true;
   clock_ = base.clock_;
-  if (!base.lost_tails_.empty()) lost_tails_ = base.lost_tails_;
   pull_ = base.pull_;
   sweeps_ = base.sweeps_.of_key(prefix);
   time_.lay_over(base.time_);

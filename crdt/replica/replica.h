@@ -66,6 +66,7 @@ struct Origin {
   uint16_t fenced_databases = 0;  // Bit d says that the deletes of database d leave fences.
   uint16_t cache_databases = 0;   // Bit d says that database d is a cache.
   bool marks_sums = false;        // There are several regions, and all nodes read Live::is_copied_sum.
+  bool has_patches = false;       // There are several regions, and all nodes read the patches of strings.
 };
 
 class Replica {
@@ -134,6 +135,11 @@ class Replica {
   void remember(KeyState&& key, PlainFields&& fields = {});
   const Origin& origin() const { return origin_; }
   bool is_copy() const { return is_copy_; }  // Drafts and snapshots are copies.
+  // Returns whether the dot belongs to a write of this draft.
+  bool is_provisional(const Dot& dot) const {
+    return first_provisional_.counter != 0 && dot.actor == first_provisional_.actor &&
+           dot.counter >= first_provisional_.counter;
+  }
   void set_origin(const Origin& origin) { origin_ = origin; }
   // A mutator that would pass more rows to remove them returns needs_portions() instead (rule 90 of
   // docs/internals/replication.md). A caller that can make portions sets the limit for one mutator.
@@ -180,14 +186,6 @@ class Replica {
   // Whether rows still retain contexts with dots of retired nodes. strip_retired() removes such dots.
   bool waits_for_retired() const;
   void strip_retired(size_t rows_max);
-
-  // No region has these updates of strings in extents, so no read waits for them (rule 84). Checkpoints omit
-  // this state.
-  const DotSet& lost_tails() const { return lost_tails_; }
-  // Returns the other missing updates that tails have replaced. It ignores tails that are not `among` these.
-  DotSet awaited_tails(const DotSet& among) const;
-  // Requires: this replica has every update that any region held after it had received `seen`.
-  void give_up_tails(const DotSet& seen) { lost_tails_.join(awaited_tails(seen)); }
 
   // -- Floors (docs/internals/replication.md, rule 40). A floor is one version vector entry for a node's
   // finished incarnations. It is *stable* once all updates that had not seen it are here; the counter totals
@@ -372,7 +370,8 @@ class Replica {
   DotSet clock_;
   WaitingRows waiting_;
   std::vector<NodeNumber> retired_;  // sorted
-  DotSet stable_floors_, lost_tails_;
+  DotSet stable_floors_;
+  Dot first_provisional_;
   Sweeps sweeps_;
   mutable ReadTime time_;
   std::unique_ptr<Remembered> remembered_;  // This cache is dropped when any row changes.

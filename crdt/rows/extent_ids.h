@@ -4,7 +4,7 @@
 // The string is a sibling of the string row, its *head*, which holds no bytes. The head decides conflicts
 // with other values, and has the TTL. Every change writes a new head. A head names its *layers*: the rows
 // whose ids begin with the number of a conversion. Heads of the same *family* have begun with the same bytes,
-// and are read as one string.
+// and are read as one string. Behind its extents, a layer has the patches of recent changes.
 //
 // Outside a replica, the rows of all layers appear as layer 0.
 
@@ -33,6 +33,27 @@ inline RowName extent_row(uint64_t layer, uint64_t slot) {
 inline uint64_t layer_in(const RowId& id) { return read_big_endian({id.data(), 8}); }
 inline uint64_t slot_in(const RowId& id) { return read_big_endian({id.data() + 8, 8}); }
 
+// The slot of a patch (crdt/replica/extent_patch.h) has the fields 001, shape 3, region 8, bit 33 and 17 bits
+// of a timestamp. The slot of an append has 01, run 32 and 30 bits for its offset + 1.
+inline constexpr uint64_t kFirstPatchSlot = uint64_t{1} << 61, kFirstRunSlot = uint64_t{1} << 62,
+                          kLastPatchSlot = INT64_MAX, kPatchSlotsOfBit = 1U << 17;
+constexpr uint64_t area_slot(uint64_t shape, uint64_t region, uint64_t bit) {
+  return kFirstPatchSlot | shape << 58 | region << 50 | bit * kPatchSlotsOfBit;
+}
+constexpr uint64_t shape_in(uint64_t slot) { return slot >> 58 & 7; }
+constexpr uint16_t region_in(uint64_t slot) { return slot >> 50 & 0xff; }
+constexpr uint64_t cut_slot(uint32_t run) { return kFirstRunSlot | uint64_t{run} << 30; }
+constexpr uint64_t append_slot(uint32_t run, uint64_t bit) { return cut_slot(run) + 1 + bit / 8; }
+constexpr uint32_t run_in(uint64_t slot) { return static_cast<uint32_t>(slot >> 30); }
+constexpr uint64_t bit_of_patch(uint64_t slot) {
+  if (slot >= kFirstRunSlot) return 8 * (slot - std::min(slot, append_slot(run_in(slot), 0)));
+  return (slot - area_slot(shape_in(slot), region_in(slot), 0)) / kPatchSlotsOfBit;
+}
+inline constexpr uint64_t kLastSetBitSlot = area_slot(1, 0, 0) - 1;
+inline bool is_patch_row(const RowName& row) {
+  return row.tag == RowTag::extent && slot_in(row.id) >= kFirstPatchSlot && slot_in(row.id) <= kLastPatchSlot;
+}
+
 // Three rows describe a layer (crdt/replica/extent_layers.h). They come before all extents.
 inline constexpr uint64_t kFirstLayer = uint64_t{1} << 63;
 inline RowName mark_row(uint64_t layer) { return extent_row(0, layer); }
@@ -41,22 +62,27 @@ inline RowName deletes_row(uint64_t layer) { return extent_row(2, layer); }
 inline bool describes_layer(const RowName& row) {
   return row.tag == RowTag::extent && slot_in(row.id) >= kFirstLayer;
 }
-inline constexpr uint64_t kMarkDueAtOnce = 1;
+inline bool is_mark_row(const RowName& row) { return describes_layer(row) && layer_in(row.id) == 0; }
+// The second time makes the key's entry in the expiry index wait for the first region.
+inline constexpr uint64_t kMarkDueAtOnce = 1, kMarkDueInTurn = 2;
 // Returns whether the value only records that a string has been removed.
 inline bool records_removal(const RowName& row, const Live& value) {
-  return describes_layer(row) && (value.until_ms == kMarkDueAtOnce || row == deletes_row(slot_in(row.id)));
+  return describes_layer(row) && (value.until_ms <= kMarkDueInTurn || row == deletes_row(slot_in(row.id)));
 }
 
 // Returns the name under which the change feed and the index of conflicts know the row.
 inline RowName without_layer(const RowName& row) {
+  if (is_patch_row(row)) return extent_row(0, slot_at(bit_of_patch(slot_in(row.id)) / 8));
   return extent_row(0, slot_in(row.id) == kTailSlot || describes_layer(row) ? kReachSlot : slot_in(row.id));
 }
 
-// The first byte of a head's value keeps it from looking like a HyperLogLog. A bitmap's head repeats the
-// reach, because a bit may overtake the write that has made room for it.
+// The first byte of a head's value says whether its layers may have patches. The string is at least as long
+// as the head's reach.
 inline constexpr size_t kHeadBytesBeforeLayers = 13;
-inline Bytes head_value(uint64_t family, uint64_t reach, const std::vector<uint64_t>& layers) {
-  Bytes value(1, '\0');
+inline constexpr uint64_t kNoLayer = 0;  // This number fills the list of a head without layers.
+inline Bytes head_value(uint64_t family, uint64_t reach, const std::vector<uint64_t>& layers,
+                        bool has_patches = false) {
+  Bytes value(1, has_patches ? '\1' : '\0');
   append_big_endian(value, family);
   append_big_endian(value, reach, sizeof(uint32_t));
   for (const uint64_t layer : layers) append_big_endian(value, layer);
@@ -76,10 +102,20 @@ inline std::vector<uint64_t> layers_of(const Live& sibling) {
   for (size_t at = kHeadBytesBeforeLayers; sibling.is_head() && at < sibling.value.size();
        at += sizeof(uint64_t))
     layers.push_back(read_big_endian(BytesView(sibling.value).substr(at, sizeof(uint64_t))));
+  std::erase(layers, kNoLayer);
   return layers;
 }
+inline bool may_have_patches(const Live& sibling) {
+  return sibling.is_head() && sibling.value.front() != '\0';
+}
+// A *stub* is what a conversion leaves of a whole value: a head without layers under the value's own dot. No
+// read shows a stub, and it never expires. Whoever removes the value removes the stub.
+inline bool is_stub(const Live& sibling) { return sibling.superseded && sibling.is_head(); }
 inline bool names_layer(const Live& sibling, uint64_t layer) {
   return std::ranges::count(layers_of(sibling), layer) > 0;
+}
+inline bool any_head_names(const std::vector<Live>& siblings, uint64_t layer) {
+  return std::ranges::any_of(siblings, [layer](const Live& l) { return names_layer(l, layer); });
 }
 inline bool are_of_one_family(const Live& a, const Live& b) {
   return a.is_head() && b.is_head() && family_of(a) == family_of(b);

@@ -96,6 +96,8 @@ Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_ancho
                          name_by_root(string, l)});
   for (size_t i = 0; i < siblings_.size(); ++i)
     if (name_created(string, string.live[i])) siblings_[i].is_reached_by_root = true;
+  for (size_t i = siblings_.size(); i-- > 0;)
+    if (is_stub(string.live[i])) siblings_.erase(siblings_.begin() + static_cast<ptrdiff_t>(i));
   std::ranges::sort(timers_, {}, &Timer::since);
 }
 
@@ -112,7 +114,7 @@ bool Lifetimes::name_created(const Row& string, const Live& l) {
   };
   for (const Live& other : string.live) {
     const uint64_t end_ms = named_end(other.dot, other.until_ms);
-    if (!is_first(end_ms)) continue;
+    if (is_stub(other) || !is_first(end_ms)) continue;
     first = timer_of(other);
     first.until_ms = end_ms;
   }
@@ -228,7 +230,7 @@ uint64_t Lifetimes::named_end(const Dot& sibling, uint64_t own_ms) const {
 
 Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
   if (timers_.empty() || tag == RowTag::journal || tag == RowTag::extent) return {l.until_ms};
-  if (tag == RowTag::string) return {named_end(l.dot, l.until_ms)};
+  if (tag == RowTag::string) return {is_stub(l) ? kNever : named_end(l.dot, l.until_ms)};
   std::optional<Expiry> given = given_by_timers(tag, l);
   if (!given) return {l.until_ms};
   if (l.superseded && given->until_ms >= l.until_ms && !canary("kept_anchor_extended")) return {l.until_ms};

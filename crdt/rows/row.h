@@ -65,7 +65,8 @@ struct Live {
   bool timed = false;
   // True for an expired member or sibling that a write has replaced, and that stays only as a timer's anchor.
   // No timer extends it. A delta carries such a value under the value's own dot.
-  // On a field timer, the flag means that the timer is closed (see TimerScope).
+  // On a field timer, the flag means that the timer is closed (see TimerScope). On a head, it marks a stub
+  // (extent_ids.h).
   bool superseded = false;
   ScoreBound bound = ScoreBound::none;
   // A field stores each HEXPIRE or HPERSIST like a sibling, which no reader sees (field_ttls.h).

@@ -197,6 +197,8 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
   for (const Live& l : live)
     if (l.is_head() && (tag != RowTag::string || !is_head_value(l.value)))
       return "an invalid head of a string";
+  for (Live& l : live)  // The bit in the deadline of a head without layers marks a stub.
+    if (l.timed && l.is_head() && layers_of(l).empty()) std::swap(l.timed, l.superseded);
   if (has_lives && tag != RowTag::string && std::ranges::any_of(live, &Live::is_copied_sum))
     return "a copied sum outside a string";
   if (has_lives && tag != RowTag::field && tag != RowTag::journal && any_field_ttl(live))

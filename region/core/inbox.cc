@@ -264,9 +264,7 @@ void Inbox::on(const Horizon& m) {
     if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
       coordinator->horizons().on_answer(node_.region_of(from_), m);
   } else if (const Partition* partition = parts_.partitions.peek(m.partition)) {
-    const crdt::Replica& data = partition->data();
-    if (partition->note_horizon(m.seen, m.issued, data.clock()) && !data.awaited_tails(m.seen).empty())
-      parts_.partitions.wake(m.partition)->data().give_up_tails(m.seen);
+    partition->note_horizon(m.seen, m.issued, partition->data().clock());
     if (m.revision != 0) parts_.partitions.wake(m.partition)->retire_given_up(m.revision, m.issued);
   }
 }

@@ -47,20 +47,24 @@ bool has_any_row(StoreRows& rows, BytesView prefix) {
   return found;
 }
 
+// The time is rounded, so that several entries of one key in the expiry index collapse into one.
+uint64_t postponed_from(uint64_t now_ms) { return (now_ms / kPostponedExpiryMs + 2) * kPostponedExpiryMs; }
+
 // Checks a key that another node should remove. Returns when to check the key again, or kNever. Returns
 // nothing if the key still needs a removal.
-std::optional<uint64_t> look_at_expired(Partition& partition, KeyView key) {
+std::optional<uint64_t> look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
   partition.tell_time();
   const crdt::Expired found = crdt::remove_expired(partition.data(), key, {{}, 1});
-  return found.delta || found.has_marked_layers ? std::nullopt : std::optional(found.next_ms);
+  if (found.delta) return std::nullopt;
+  // The first region sees to marked layers, so they must not hold up the entries behind them.
+  return std::min(found.next_ms, found.has_marked_layers ? postponed_from(now_ms) : crdt::kNever);
 }
 
 // Returns when a follower checks a key again, or kNever.
 uint64_t follow_expired(Partition& partition, KeyView key, uint64_t now_ms) {
   partition.tell_time();
   const crdt::Expired found = crdt::remove_expired(partition.data(), key, {{}, 1});
-  // The time is rounded, so that several entries of one key in the expiry index collapse into one.
-  const uint64_t postponed_ms = (now_ms / kPostponedExpiryMs + 2) * kPostponedExpiryMs;
+  const uint64_t postponed_ms = postponed_from(now_ms);
   if (found.delta) return postponed_ms;
   return found.has_marked_layers ? std::min(postponed_ms, found.next_ms) : found.next_ms;
 }
@@ -136,7 +140,7 @@ Duration Removals::rest() const {
   return std::clamp(wanted, kRest, kRest * 4);
 }
 
-// On a full disk, retired layers must not wait for other regions (rule 84). This function passes through the
+// On a full disk, marked layers must not wait for other regions (rule 84). This function passes through the
 // waiting entries, and makes the keys with such layers due at once. Returns false at the end of a pass.
 bool Removals::hurry_marked_layers(Partition& partition, uint64_t now_ms) {
   if (partition.coordinator() == nullptr) return false;
@@ -265,7 +269,7 @@ size_t Removals::step(Partition& partition, uint64_t now_ms, size_t work_max) {
     if (!key)
       return crdt::has_lost_name(partition.rows(), one.prefix) ? now_ms + kFollowsAfterMs : crdt::kNever;
     if (coordinator == nullptr) return follow_expired(partition, *key, now_ms);
-    if (!removes) return look_at_expired(partition, *key);
+    if (!removes) return look_at_expired(partition, *key, now_ms);
     return remove_expired(*coordinator, *key, one.at_ms <= 1 ? 1 : up_to, now_ms);
   };
   size_t work = 0;
@@ -351,8 +355,7 @@ void Removals::look_for_retired() {
     const crdt::Replica& data = partition->data();
     const bool is_told =
         std::ranges::all_of(given_up, [&](NodeNumber node) { return data.is_retired(node); });
-    const bool awaits_tails = !data.is_quiet() && !data.awaited_tails(data.clock()).empty();  // rule 84
-    const bool waits = awaits_tails || (!is_told && (data.dated() || !data.is_quiet()));
+    const bool waits = !is_told && (data.dated() || !data.is_quiet());
     if (waits && partition->is_member()) ask_for_horizon(*partition);
     if (data.waits_for_retired()) stripping_.insert(id);
   }

@@ -526,7 +526,9 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   const crdt::Inspection found = crdt::inspect(partition->data(), key, limits.items, limits.budget);
   out["type"] = crdt::name_of(found.type);
   if (found.extent_hash != 0)
-    out["pieces"] = {{"count", found.extent_count}, {"hash", std::to_string(found.extent_hash)}};
+    out["pieces"] = {{"count", found.extent_count},
+                     {"changes", found.patch_count},
+                     {"hash", std::to_string(found.extent_hash)}};
   if (!found.siblings.empty() && found.siblings.front().length > crdt::kValueBytesMax) {
     put_bytes(out, "value", found.siblings.front().value, limits.value_bytes);
     out["value_bytes"] = found.siblings.front().length.value_or(0);

@@ -14,9 +14,25 @@ namespace atolldb::crdt::strings {
 namespace {
 
 struct LostExtents {
-  std::map<uint64_t, std::vector<std::pair<size_t, BytesView>>> runs;  // The key is a slot.
+  std::map<uint64_t, BitPlane> extents;  // The key is a slot.
+  std::vector<Patch> writes;             // The bytes of a write of bits are its binary digits.
+  Bytes appended;
   uint64_t length = 0;
 };
+
+bool add_lost_entry(char mark, uint64_t at, BytesView bytes, LostExtents& lost) {
+  const uint64_t unit = mark == 'b' ? 1 : 8;
+  if (at > 8 * kBitmapBytesMax || unit * (at + bytes.size()) > 8 * kBitmapBytesMax) return false;
+  if (mark == '+') {
+    lost.appended += bytes;
+  } else if (mark != '\0') {
+    lost.writes.push_back({.from = unit * at, .to = unit * (at + bytes.size()), .bytes = Bytes(bytes)});
+  } else {
+    if (at % kExtentBytes + bytes.size() > kExtentBytes) return false;
+    bytes.copy(lost.extents[slot_at(at)].data() + at % kExtentBytes, bytes.size());
+  }
+  return mark == '\0' || !bytes.empty();
+}
 
 std::optional<LostExtents> parse_lost_extents(BytesView text) {
   const auto take_decimal = [&text] {
@@ -26,14 +42,41 @@ std::optional<LostExtents> parse_lost_extents(BytesView text) {
   };
   if (text.starts_with("...,")) text.remove_prefix(4);  // This marks the first part of a larger loss.
   LostExtents lost;
-  while ((lost.length = take_decimal()) <= kBitmapBytesMax) {
-    if (text.empty()) return lost;
-    const uint64_t offset = lost.length, size = take_decimal();
-    if (size >= text.size() || offset % kExtentBytes + size > kExtentBytes) break;
-    lost.runs[slot_at(offset)].emplace_back(offset % kExtentBytes, text.substr(0, size));
+  while (text.find(':') != BytesView::npos) {
+    const char mark = BytesView("@+b").find(text.front()) != BytesView::npos ? text.front() : '\0';
+    text.remove_prefix(mark != '\0' ? 1 : 0);
+    const uint64_t at = take_decimal(), size = take_decimal();
+    if (size >= text.size() || !add_lost_entry(mark, at, text.substr(0, size), lost)) return std::nullopt;
     text.remove_prefix(size + 1);
   }
-  return std::nullopt;
+  lost.length = take_decimal();
+  if (lost.length > kBitmapBytesMax) return std::nullopt;
+  for (const auto& [slot, bits] : lost.extents) {
+    const uint64_t offset = offset_of_slot(slot);
+    if (offset < lost.length) add_lost_entry('@', offset, bits.bytes().substr(0, lost.length - offset), lost);
+  }
+  return lost;
+}
+
+// Writes the lost bits again. The bits that they replace are in no list of conflicts, so they are journalled.
+void write_again(const Patch& lost, const WriteBack& request, ExtentWriter& string, ExtentLoss& replaced) {
+  Patch old{.to = std::min(lost.to, 8 * string.length()),
+            .first = lost.from,
+            .stamp = request.hlc,
+            .dot = request.dot};
+  old.bytes = string.read(lost.from / 8, bytes_for_bits(lost.to) - lost.from / 8);
+  const bool has_digits = lost.bytes.size() == lost.to - lost.from;
+  Bytes bytes = has_digits ? old.bytes : lost.bytes;
+  for (uint64_t bit = lost.from; has_digits && bit < lost.to; ++bit) {
+    char& byte = bytes[bit / 8 - lost.from / 8];
+    const int mask = 0x80 >> bit % 8;
+    byte = static_cast<char>(lost.bytes[bit - lost.from] == '1' ? byte | mask : byte & ~mask);
+  }
+  if (old.first < old.to && old.bytes != bytes && old.bytes.find_first_not_of('\0') != Bytes::npos) {
+    old.bytes.resize(bytes_for_bits(old.to) - old.first / 8);
+    if (!replaced.add(old)) replaced.mark_as_partial();
+  }
+  string.write_bits(Patch::Kind::range, lost.from, lost.to, bytes);
 }
 
 class ExtentType final : public PlacedItems {
@@ -46,13 +89,15 @@ class ExtentType final : public PlacedItems {
   }
   void inspect(Row&& row, size_t, Inspection& out) const override {
     for (const Live& l : row.live) out.extent_hash += hash_of(row.subject, l.value).low;
-    const uint64_t slot = slot_of_item({.name = std::move(row.subject)});
+    RowName name{RowTag::extent, {}};
+    row.subject.copy(name.id.data(), name.id.size());
+    if (is_patch_row(name) || is_mark_row(name)) ++out.patch_count;
+    const uint64_t slot = slot_in(name.id);
     if (slot >= kFirstExtentSlot && slot <= kLastSlot) ++out.extent_count;
   }
   void describe_shown(const KeyState&, Conflict&) const override {}
 
-  // Each lost extent replaces the present one, which goes to the journal because no list of conflicts shows
-  // it.
+  // Lost appends go to the string's present end, and all other writes to their old places.
   Result<Mutation> write_back(Replica& replica, const WriteBack& request) const override {
     const std::optional<LostExtents> lost = parse_lost_extents(request.conflict.value);
     if (!lost) return {Errc::corrupt, "found other bytes, expected the pieces of a string in the conflict"};
@@ -60,24 +105,19 @@ class ExtentType final : public PlacedItems {
     ExtentWriter string(key, request.dot, request.hlc);
     if (Status opened = open_in_extents(key, string); !opened) return opened.error();
     ExtentLoss replaced;
-    const uint64_t length_before = string.length();
-    string.grow(lost->length);
-    for (const auto& [slot, runs] : lost->runs) {
-      const uint64_t offset = offset_of_slot(slot);
-      if (offset >= lost->length) break;
-      BitPlane bits;
-      for (const auto& [at, run] : runs) run.copy(bits.data() + at, run.size());
-      if (const BitPlane old = BitPlane::of(string.read(offset, kExtentBytes));
-          !old.is_zero() && old.words != bits.words) {
-        ExtentSlot::Version version{{}, request.dot, request.hlc, {}};
-        version.extent.overwrite(old, {});
-        version.extent.end = std::min(length_before, offset + kExtentBytes);
-        replaced.add(slot, version);
-      }
-      string.write(offset, bits.bytes().substr(0, lost->length - offset));
+    if (!lost->appended.empty()) {
+      if (string.length() + lost->appended.size() > kStringBytesMax)
+        return {Errc::too_large, "the lost bytes would make the string longer than " +
+                                     std::to_string(kStringBytesMax) + " bytes; copy them to another key"};
+      string.append(lost->appended);
     }
+    for (const Patch& write : lost->writes) write_again(write, request, string, replaced);
+    if (lost->appended.empty()) string.grow(lost->length);
     Mutation out{string.finish().value_or(key.begin_delta(request.dot))};
     if (out.update().contexts.empty()) out.update().contexts.push_back(key.clock());
+    // A write journals the lost patches of its range, but these are restored.
+    std::erase_if(out.update().parts,
+                  [own = record_row(request.conflict)](const Part& part) { return part.name == own; });
     replaced.journal(out.update(), key.deadline());
     drop_extent_losses(key, {request.conflict}, request.dot, out);
     finish_write_back(key, request, {}, out);

@@ -26,7 +26,7 @@ std::optional<BytesView> read_unexpired(const Replica& replica, BytesView row, u
 }
 
 Status check_readable(const ExtentString& string) {
-  if (string.length() <= kValueBytesMax) return string.check_arrived();
+  if (string.length() <= kValueBytesMax) return ok();
   return {Errc::too_large, "the string has " + std::to_string(string.length()) +
                                " bytes, and a command reads at most " + std::to_string(kValueBytesMax) +
                                " bytes of a string at once: GETRANGE reads it in parts"};
@@ -114,8 +114,7 @@ bool needs_extents(BytesView value, uint64_t end) {
 }
 
 Status open_in_extents(const KeyState& key, ExtentWriter& writer) {
-  if (winning_head(key.string()) != nullptr)
-    return canary("write_builds_on_padding") ? ok() : writer.check_arrived();
+  if (winning_head(key.string()) != nullptr) return ok();
   KeyState copy = key;
   Result<Bytes> value = take_value(copy);
   if (!value) return value.error();

@@ -25,8 +25,7 @@ inline bool has_heads(const KeyState& key) { return std::ranges::any_of(key.stri
 // Returns whether a write that reaches up to `end` converts this value. A HyperLogLog stays whole as long as
 // it fits.
 bool needs_extents(BytesView value, uint64_t end);
-// Makes the key's writer convert the value, unless the value is in extents. Errc::wrong_type, Errc::overflow,
-// and Errc::unavailable as for a read, because the write would copy the padding.
+// Makes the key's writer convert the value, unless the value is in extents. Errc::wrong_type, Errc::overflow.
 Status open_in_extents(const KeyState& key, ExtentWriter& writer);
 // Returns the value as read() does, or an empty string for an absent key. Errc::wrong_type.
 Result<Bytes> take_value(KeyState& key);

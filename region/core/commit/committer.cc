@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/replica/extent_layers.h"
 #include "region/core/state/key_observer.h"
 
 namespace atolldb::region {
@@ -40,13 +41,15 @@ Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers)
       [&](auto* effect) { return partition.merge(term_.epoch, update.entry, *effect); }, update.effect);
   if (merged != Merged::merged) return merged;
   if (term_.node.has_other_regions()) partition.backlog.keep_newest(update.entry);
+  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
+  const bool is_change =
+      delta == nullptr || !(*delta)->more.empty() || !crdt::only_tidies_layers((*delta)->parts);
   each_changed_key(update, [&](KeyView key) {
-    if (update.ends_watches) work.watches.note_change(key, term_.now());
+    if (update.ends_watches && is_change) work.watches.note_change(key, term_.now());
     // A conditional write adds no items until it is committed and applied, so it wakes blocked clients later.
     if (!update.entry.pending()) work.awaited.note_change(key);
   });
-  if (!work.tracked.empty()) invalidate_caches(term_, update, answers);
-  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
+  if (!work.tracked.empty() && is_change) invalidate_caches(term_, update, answers);
   // The node streams only count up to W, and a fold has more dots than its number could stand for.
   const auto has_own_quorum = [](const PendingAnswer& answer) { return answer.copies > 0 || answer.to.weak; };
   const bool may_stream = std::ranges::none_of(answers, has_own_quorum) &&

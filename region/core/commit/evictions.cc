@@ -69,7 +69,7 @@ std::optional<crdt::Delta> evict_records(const crdt::Replica& data, KeyView name
   return delta;
 }
 
-// Returns the key's next update. The value goes first, and then the timers, retired extents and journal.
+// Returns the key's next update. The value goes first, and then the timers, orphaned extents and journal.
 Eviction next_eviction(crdt::Replica& data, const Key& key, const Dot& dot, crdt::Hlc stamp,
                        bool may_delete) {
   Eviction out = may_delete ? evict_value(data, key, dot, stamp) : Eviction();

@@ -461,16 +461,38 @@ Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, Byte
 
 // Without an update, this function schedules the key's next look. While a region is away, all deletes of the
 // key share one entry of the expiry index, just behind that region's watermark.
-std::optional<crdt::Delta> WritePath::collect_layers(KeyView key, const Dot& dot, uint64_t covered_ms) {
+bool WritePath::collect_layers(KeyView key, uint64_t covered_ms) {
+  constexpr size_t kFoldCursorsMax = 256;
   Partition& partition = term_.partition;
+  if (!term_.may_enter()) return false;
+  const crdt::Hlc stamp = term_.next_stamp();
+  const Dot dot = term_.next_dot();
+  partition.data().set_origin(origin_of(term_.node));
+  partition.data().set_time(stamp.wall_ms());
+  // With the promises of all replicas, no fold of an earlier coordinator can appear any more.
+  const bool folds = raw(topology::position_in_file(term_.node.topology, term_.node.region)) == 0 &&
+                     term_.quorum.has_all_promises();
+  const auto paused = fold_cursors_.extract(Key(key));
+  crdt::RowId cursor = paused ? paused.mapped() : crdt::RowId();
   crdt::Collected collected = crdt::collect_layers(
-      partition.data(), key, dot, {stable_.advance(term_), has_full_replica(term_.node, partition.id)});
-  if (collected.delta || collected.next_ms == crdt::kNever) return std::move(collected.delta);
+      partition.data(), key, dot,
+      {stable_.advance(term_), has_full_replica(term_.node, partition.id), folds, &cursor});
+  if (collected.delta) {
+    const auto bytes = encode(*collected.delta);
+    collected.has_more =
+        bytes &&
+        committer_.commit({key, dot, {stamp, {}, *bytes}, &*collected.delta, false}) == Merged::merged;
+  }
+  if (collected.has_more && cursor != crdt::RowId()) {
+    if (fold_cursors_.size() == kFoldCursorsMax) fold_cursors_.erase(fold_cursors_.begin());
+    fold_cursors_.emplace(Key(key), cursor);
+  }
+  if (collected.has_more || collected.next_ms == crdt::kNever) return collected.has_more;
   if (covered_ms == crdt::kMarkDueAtOnce)
     for (const crdt::Unheard& period : unheard_periods(term_.node, partition))
       collected.next_ms = std::min(collected.next_ms, std::max(period.from_ms, covered_ms) + 1);
   partition.rows().note_deadline(crdt::KeyRows(partition.data(), key).prefix(), collected.next_ms);
-  return std::nullopt;
+  return false;
 }
 
 uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
@@ -488,14 +510,13 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
   data.set_time(stamp.wall_ms());
   if (!found.delta)
     found.delta = crdt::remove_surplus_lives(data, key, dot, unheard_periods(term_.node, term_.partition));
-  const bool collects = !found.delta && found.has_marked_layers;
-  if (collects) found.delta = collect_layers(key, dot, covered_ms);
-  if (!found.delta) return found.next_ms;
+  if (!found.delta)
+    return found.has_marked_layers && collect_layers(key, covered_ms) ? covered_ms : found.next_ms;
   const auto bytes = encode(*found.delta);
   if (!bytes) return stamp.wall_ms() + kLaterMs;
   if (committer_.commit({key, dot, {stamp, {}, *bytes}, &*found.delta, false}) != Merged::merged)
     return stamp.wall_ms() + kSoonMs;
-  if (!collects) ++term_.work.counted.expired;
+  ++term_.work.counted.expired;
   return found.has_more || found.has_marked_layers ? covered_ms : found.next_ms;
 }
 

@@ -33,6 +33,9 @@ class WritePath {
   // Removes the values of the key that had expired by `covered_ms`. Returns when to look at the key again, or
   // crdt::kNever.
   uint64_t remove_expired(KeyView key, uint64_t covered_ms);
+  // Folds or collects a portion of the key's marked layers (rule 84). Returns whether more can be done at
+  // once. Like an update of another region, this work may pass the key's pending writes.
+  bool collect_layers(KeyView key, uint64_t covered_ms);
   // Removes the fences of the key's stored string row that a horizon has passed, or all of them if
   // `is_forced`. Does nothing if the removal has to wait.
   void remove_fences(KeyView key, const crdt::Row& string, bool is_forced);
@@ -74,7 +77,6 @@ class WritePath {
   bool try_plain_set(Write& write);
   bool try_plain_add(Write& write);
   size_t removal_limit(const Write& write) const;
-  std::optional<crdt::Delta> collect_layers(KeyView key, const Dot& dot, uint64_t covered_ms);
   bool write_delta(Write& write);
   Merged commit(Write& write, const Update& update, Response&& response);
 
@@ -85,6 +87,7 @@ class WritePath {
   ReadPath& reads_;
   const HoldRemoval hold_removal_;
   StableUpdates stable_;
+  std::map<Key, crdt::RowId> fold_cursors_;  // These keys are in the middle of a pass through their patches.
   crdt::IdleTimers idle_timers_;
 };
 

@@ -5,6 +5,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/replica/extent_layers.h"
 #include "region/core/commit/retries.h"
 #include "region/core/coordinator/coordinator.h"
 #include "region/core/operations/checked_write.h"
@@ -136,7 +137,18 @@ bool Coordinator::is_in_use(KeyView key) const {
 }
 
 uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
-  return is_in_use(key) ? term_.next_stamp().wall_ms() + 1'000 : writes_.remove_expired(key, covered_ms);
+  constexpr uint64_t kLookAgainMs = 1'000;
+  if (!is_in_use(key)) return writes_.remove_expired(key, covered_ms);
+  // A busy string nearly always has a pending write, and needs its folds most.
+  const KeyLocks& locks = scheduler_.waits().locks();
+  const Partition& partition = term_.partition;
+  const bool collects = !locks.is_in_transaction(key) && !locks.is_held(key) &&
+                        !partition.conditional.has_inherited(key) && !partition.data().is_half_merged(key) &&
+                        !crdt::marks_of({partition.data(), key}).empty();
+  const uint64_t later_ms = term_.next_stamp().wall_ms() + kLookAgainMs;
+  if (!collects) return later_ms;
+  // The time is rounded like that of the marks, so that the key keeps one entry in the expiry index.
+  return writes_.collect_layers(key, covered_ms) ? covered_ms : later_ms - later_ms % kLookAgainMs;
 }
 
 // -- Sessions

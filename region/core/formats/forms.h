@@ -80,6 +80,7 @@ enum class Feature : uint8_t {
   matching_coordinators = 16,  // Regions of equal size prefer corresponding coordinators (rule 93).
   streamed_syncs = 16,         // A sync keeps several chunks in flight (rule 94).
   database_settings = 16,      // A database can be a cache, and its deletes can win (rules 106 and 107).
+  string_patches = 16,         // With several regions, a change of a string in extents is a patch (rule 84).
   copied_sums = 16,            // A copy of a counter has a mark, so that it conflicts with an equal copy.
 };
 

@@ -88,23 +88,6 @@ size_t dump_page_factor(const NodeState& node, const DumpQuery& query) {
   return is_larger ? kStretchedFactor : 1;
 }
 
-Status check_string_arrived(const crdt::Replica& data, KeyView name) {
-  const crdt::KeyState key(data, name, crdt::KeyState::to_read);
-  const auto string = crdt::ExtentString::shown_by(key);
-  return string ? string->check_arrived() : ok();
-}
-
-// Rule 84. A copy must not keep padding in the place of bytes that are still in flight.
-Status check_padding(const crdt::Replica& data, const crdt::DumpedKey& dumped) {
-  if (dumped.pieces.empty()) return ok();
-  const crdt::Piece& piece = dumped.pieces.front();
-  const auto has_zeros = [](const crdt::PieceValue& one) { return one.value.find('\0') != Bytes::npos; };
-  const bool may_be_padded =
-      piece.kind == crdt::Piece::Kind::extents ||
-      (piece.kind == crdt::Piece::Kind::string && std::ranges::any_of(piece.items.front().values, has_zeros));
-  return may_be_padded ? check_string_arrived(data, piece.key) : ok();
-}
-
 // Reads one page of a dump. A key with one row is decoded during the walk; other keys are looked up.
 class DumpWalk {
  public:
@@ -133,7 +116,6 @@ class DumpWalk {
     }
     while (!from.empty() && !has_ended()) from = walk(from);
     if (!placed_) return placed_.error();
-    if (!arrived_) return arrived_.error();
     if (lacks_name_)
       return {Errc::unavailable,
               "the name of a long key is missing, and no other replica has supplied it yet"};
@@ -226,13 +208,6 @@ class DumpWalk {
     work_ += kWorkOfLookUp;
     auto dumped = crdt::dump_key(data_, key, {}, form_);
     ensure(dumped.has_value(), "every key has a beginning");
-    if (Status arrived = check_padding(data_, *dumped); !arrived) {
-      arrived_ = std::move(arrived);
-      // The missing bytes never reach a snapshot, so the reader begins again once the partition has them.
-      if (frozen_ != nullptr && check_string_arrived(partition_.data(), key))
-        arrived_ = Status(Errc::not_found, "the dump's snapshot lacks a change: read the partition again");
-      return;
-    }
     if (!dumped->next.empty() && frozen_ == nullptr) open_snapshot(key);
     add(key, std::move(*dumped));
   }
@@ -247,10 +222,7 @@ class DumpWalk {
     }
     DumpSnapshots& snapshots = partition_.rows().snapshots();
     const DumpSnapshots::Snapshot* snapshot = snapshots.resume(prefix_, reader_, node_.now.monotonic);
-    if (snapshot == nullptr) {
-      if (Status arrived = check_string_arrived(data_, key); !arrived) return arrived;
-      snapshot = &open_snapshot(key);
-    }
+    if (snapshot == nullptr) snapshot = &open_snapshot(key);
     name_in_page(*snapshot);
     auto dumped = crdt::dump_key(snapshot->rows.data(), key, within, form_);
     partition_.data().note_passed(snapshot->rows.data().passed());
@@ -315,7 +287,7 @@ class DumpWalk {
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
   size_t work_ = 0, bytes_ = 0;
   Bytes jump_to_;
-  Status placed_ = ok(), arrived_ = ok();
+  Status placed_ = ok();
   bool lacks_name_ = false, has_long_key_ = false;
   // These fields describe the key that the walk is visiting.
   Bytes prefix_;
@@ -395,7 +367,6 @@ Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
   auto dumped = crdt::dump_key(data, request.key, request.args.empty() ? BytesView() : request.args.front(),
                                crdt::DumpForm::without_losses);
   if (!dumped) return rejected(dumped.error());
-  if (const Status arrived = check_padding(data, *dumped); !arrived) return rejected(arrived.error());
   Response page{.value = std::move(dumped->next)};
   for (crdt::Piece& piece : dumped->pieces) {
     if (piece.state != crdt::Piece::State::shown) continue;

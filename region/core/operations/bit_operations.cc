@@ -162,8 +162,9 @@ Result<crdt::Mutation> write_bit_fields(const crdt::KeyState& key, const Request
     const BitField local = within_first_byte(field);
     Bytes bytes = string.read(field.offset / 8, local.bytes_needed());
     if (!apply_bit_field(local, bytes, out.values)) continue;
-    sets_one_bit(field) ? string.set_bit(field.offset, local.read(bytes) != 0)
-                        : string.write(field.offset / 8, bytes);
+    const auto kind =
+        field.action == BitField::Action::add ? crdt::Patch::Kind::increment : crdt::Patch::Kind::range;
+    string.write_bits(kind, field.offset, uint64_t{field.offset} + field.width, bytes);
   }
   out.delta = string.finish();
   return out;
@@ -319,10 +320,8 @@ Response read_string_bytes(crdt::Replica& data, const Request& request) {
   crdt::KeyState key(data, request.key, crdt::KeyState::to_describe);
   if (const std::optional<crdt::ValueSpan> span = key.omitted())
     return read_omitted(data, key, *span, request);
-  if (const auto extents = crdt::ExtentString::shown_by(key)) {
-    const Status arrived = extents->check_arrived();
-    return arrived ? read_bits({{}, true, &*extents}, request) : rejected(arrived.error());
-  }
+  if (const auto extents = crdt::ExtentString::shown_by(key))
+    return read_bits({{}, true, &*extents}, request);
   auto string = buffer_of(key, request);
   return string ? string->perform(request) : rejected(string.error());
 }

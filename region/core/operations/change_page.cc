@@ -95,8 +95,6 @@ class ChangeWalk {
 
   // The expiry index needs entries with these key prefixes and times before the page is sent.
   const std::vector<std::pair<Bytes, uint64_t>>& awaited() const { return awaited_; }
-  // Rule 84. Returns an error if the page may have padding in the place of bytes that are still in flight.
-  const Status& arrived() const { return arrived_; }
 
  private:
   // Tracks the reported parts of one key. A page shows one state, so it reports nothing twice.
@@ -142,7 +140,8 @@ class ChangeWalk {
   }
 
   bool report(const KeyOfChange& changed, const Dot& dot) {
-    if (!selects(changed.key)) return true;
+    if (!selects(changed.key) || (changed.whole_from_ms == crdt::kNever && changed.packed_rows.empty()))
+      return true;
     const Bytes prefix = crdt::key_prefix(data_.place_of(changed.key), changed.key);
     const uint64_t hash = crdt::hash_of(prefix, {}).low;
     const auto includes = [&](const auto& large) {
@@ -373,8 +372,6 @@ class ChangeWalk {
         Change{.kind = kind, .piece = {.key = Key(key), .hash = data_.place_of(key).hash}});
   }
   Change& begin_change(Change::Kind kind, const crdt::KeyState& key) {
-    if (const auto string = crdt::ExtentString::shown_by(key); string && arrived_)
-      arrived_ = string->check_arrived();
     Change& change = begin_change(kind, key.name());
     change.piece.kind = static_cast<crdt::Piece::Kind>(form_of(key));
     change.piece.until_ms = crdt::to_piece_time(key.deadline());
@@ -400,7 +397,6 @@ class ChangeWalk {
   size_t work_ = 0, bytes_ = 0;
   std::unordered_map<Bytes, Reported> reported_;  // The keys of this map are the prefixes of row keys.
   std::vector<std::pair<Bytes, uint64_t>> awaited_;
-  Status arrived_ = ok();
   Key open_name_;
   std::optional<crdt::KeyState> open_;  // Consecutive updates of one key share this look-up.
 };
@@ -474,7 +470,6 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
     page.reset = ResetCause::repaired;
   else
     page.reset = walk.read();
-  if (!walk.arrived()) return walk.arrived().error();
   if (!walk.awaited().empty()) {
     if (!node.store.has_reserve()) return {Errc::unavailable, "this node's disk is full"};
     for (const auto& [prefix, at_ms] : walk.awaited()) partition.rows().note_deadline(prefix, at_ms);

@@ -12,6 +12,7 @@ namespace {
 size_t reply_bytes_of_row(BytesView row_key, BytesView row) {
   const crdt::RowName name = crdt::name_in(row_key);
   size_t bytes = row.size();
+  if (crdt::is_patch_row(name)) return bytes + crdt::bit_of_patch(crdt::slot_in(name.id)) / 8;
   if (name.tag == crdt::RowTag::extent && crdt::slot_in(name.id) < crdt::kFirstExtentSlot)
     for (const crdt::Row ends = crdt::decode_stored(name, row); const crdt::Live& one : ends.live)
       bytes = std::max<size_t>(bytes, crdt::Extent::decode(one.value).end);

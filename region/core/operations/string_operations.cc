@@ -44,7 +44,6 @@ Result<Mutation> write_in_extents(const crdt::KeyState& key, BytesView bytes, st
   if (offset.value_or(string.length()) + bytes.size() > crdt::kStringBytesMax)
     return too_long(crdt::kStringBytesMax);
   if (Status fits = crdt::check_value(bytes); !fits) return fits.error();
-  if (offset) string.grow(*offset + bytes.size());
   offset ? string.write(*offset, bytes) : string.append(bytes);
   return Mutation{string.finish(), static_cast<int64_t>(string.length())};
 }

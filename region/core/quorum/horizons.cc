@@ -95,7 +95,6 @@ void Horizons::finish() {
   round_.reset();
   term_.horizon = found.seen;
   term_.horizon_at = term_.now();
-  term_.partition.data().give_up_tails(found.seen);
   term_.partition.retire_given_up(found.revision, found.issued);
   for (const Follower& follower : term_.quorum.followers())
     if (term_.node.peers.up(follower.node)) term_.work.out.send(follower.node, found);

@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/fields.h"
+#include "crdt/replica/extent_layers.h"
 #include "crdt/replica/extent_string.h"
 #include "crdt/replica/key_state.h"
 #include "crdt/replica/list_versions.h"
@@ -56,19 +57,36 @@ bool continues_string(const crdt::KeyState& key, const crdt::Live& head) {
          (!key.expired() || key.lifetimes().passed() <= since_ms);
 }
 
+// Returns whether the write may make bits appear or vanish that it does not write. An older reader has the
+// string as one value until the string grows too long.
+bool disturbs_other_bits(const crdt::ExtentString& string, const crdt::Patch& write) {
+  const crdt::Overlay& overlay = string.overlay();
+  if (write.first != write.from) return false;
+  if (string.length() <= crdt::kValueBytesMax && write.to > 8 * crdt::kValueBytesMax) return true;
+  if (write.kind == crdt::Patch::Kind::cut || overlay.has_unequal_rival(write)) return true;
+  const auto meets_it = [&write](const crdt::Overlay::Run& run) { return run.end > write.from; };
+  const auto is_before = [](crdt::Patch&&) { return false; };
+  return write.is_append() && (std::ranges::any_of(overlay.runs(), meets_it) ||
+                               !overlay.visit_ranges_between(write.from, write.to, is_before));
+}
+
 // A reader has a small string whole, and lacks the surplus that a longer string would show.
 uint64_t string_whole_from_ms(const crdt::KeyState& key, const crdt::SectionView& section) {
   const auto string = crdt::ExtentString::shown_by(key);
   if (!string || string->length() <= crdt::kWholeStringBytesMax) return 0;
+  // An update without a head drops or journals losses, which can let other writes count.
+  const auto has_patch = [](const crdt::Part& part) { return crdt::is_patch_row(part.name); };
+  if (section.parts.front().name != crdt::string_row() && std::ranges::any_of(section.parts, has_patch))
+    return 0;
   uint64_t from_ms = key.deadline();
   for (const crdt::Part& part : section.parts) {
     if (part.name.tag == crdt::RowTag::extent && crdt::slot_in(part.name.id) < crdt::kFirstExtentSlot &&
-        (string->is_cut() || string->has_surplus()))
+        (string->base().is_cut() || string->has_surplus()))
       return 0;
-    if (crdt::describes_layer(part.name) &&
-        std::ranges::count(string->layers(), crdt::slot_in(part.name.id)) > 0)
-      return 0;
+    if (crdt::describes_layer(part.name) && !crdt::is_mark_row(part.name)) return 0;
     for (const crdt::Live& head : part.live) {
+      if (crdt::is_patch_row(part.name) && disturbs_other_bits(*string, crdt::Patch::decode(part.name, head)))
+        return 0;
       if (!head.is_head()) continue;
       const auto has_reach = [](const crdt::Part& other) {
         return other.name.tag == crdt::RowTag::extent && crdt::slot_in(other.name.id) == crdt::kReachSlot;
@@ -144,10 +162,13 @@ void append_whole_key(Bytes& block, KeyView key) { crdt::FieldsOut{block}(key, u
 
 void append_section(Bytes& block, const crdt::Replica& data, const crdt::SectionView& section,
                     uint64_t now_ms) {
-  const uint64_t from_ms = whole_from_ms(data, section, now_ms);
+  const bool is_change = !crdt::only_tidies_layers(section.parts);
+  const uint64_t from_ms = is_change ? whole_from_ms(data, section, now_ms) : crdt::kNever;
   if (from_ms == 0) return append_whole_key(block, section.key);
   crdt::FieldsOut{block}(section.key, from_ms);
-  const auto is_item = [](const crdt::Part& part) { return crdt::is_item(part.name.tag); };
+  const auto is_item = [is_change](const crdt::Part& part) {
+    return is_change && crdt::is_item(part.name.tag) && !crdt::is_mark_row(part.name);
+  };
   const auto items = static_cast<size_t>(std::ranges::count_if(section.parts, is_item));
   crdt::Writer(block).bin_header(items * kPackedRowBytes);
   for (const crdt::Part& part : section.parts)

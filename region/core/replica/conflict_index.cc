@@ -35,7 +35,9 @@ bool clears_items(const crdt::SectionView& section) {
 bool may_leave_values(const crdt::SectionView& section) {
   const auto is_value = [](const crdt::Live& l) { return !l.standing && !l.is_total(); };
   return std::ranges::any_of(section.parts, [&](const crdt::Part& part) {
-    if (type_of(part.name.tag) == crdt::Type::stream || crdt::PlainItems::is_push(part)) return false;
+    if (type_of(part.name.tag) == crdt::Type::stream || part.name.tag == crdt::RowTag::extent ||
+        crdt::PlainItems::is_push(part))
+      return false;
     const bool with_context =
         part.name.tag == crdt::RowTag::string
             ? !clears_items(section) && (part.context != crdt::Part::kNoContext ||
@@ -190,23 +192,34 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& s
 // An update of the string row can turn a layer into an orphan, or bring an orphan's head.
 void ConflictIndex::look_at_extents(const KeyPlace& at, const crdt::SectionView& section,
                                     storage::Batch& batch, std::vector<crdt::RowName>& new_places) {
-  std::set<uint64_t> slots;
+  std::vector<crdt::Patch> writes;
+  for (const crdt::Part& part : section.parts)
+    if (crdt::is_patch_row(part.name))
+      for (const crdt::Live& value : part.live)
+        if (crdt::Patch patch = crdt::Patch::decode(part.name, value);
+            patch.first == patch.from && patch.kind != crdt::Patch::Kind::cut)
+          writes.push_back(std::move(patch));
+  // A slot can have thousands of patches, so a change looks only at those that it overlaps. The fold of the
+  // change looks at the whole slot.
+  std::set<uint64_t> slots, lost;
   for (const crdt::Part& part : section.parts) {
-    if (part.name.tag == crdt::RowTag::extent)
+    if (part.name.tag == crdt::RowTag::extent && (writes.empty() || !crdt::is_patch_row(part.name)))
       slots.insert({crdt::kReachSlot, crdt::slot_in(crdt::without_layer(part.name).id)});
     if (part.name.tag == crdt::RowTag::string &&
         crdt::KeyRows(data_, section.key).has_items(crdt::RowTag::extent))
       slots.insert(crdt::kReachSlot);
   }
   if (slots.empty()) return;
-  const crdt::ReadTime::Rewound any(data_.read_time());
+  const crdt::ReadTime::Rewound then(data_.read_time(), crdt::renewal_of_heads({data_, section.key}));
   const crdt::KeyState key(data_, section.key, crdt::KeyState::to_read);
   const crdt::ExtentLosses losses(key);
+  for (const crdt::Patch& write : writes) losses.add_places_near(write, lost);
+  slots.insert(lost.begin(), lost.end());
   for (const uint64_t slot : slots) {
-    const bool has_loss = losses.has_any_at(slot);
+    const bool has_loss = lost.contains(slot) || losses.has_any_at(slot);
     if (note(at, section.key, crdt::extent_row(0, slot), has_loss, batch))
       new_places.push_back(crdt::extent_row(0, slot));
-    if (!has_loss || slot <= crdt::kFirstExtentSlot || canary("surviving_losses_not_listed")) continue;
+    if (!has_loss || slot <= crdt::kFirstExtentSlot || lost.contains(slot)) continue;
     // Adjacent losses are listed at their first slot, which has left the index if the string was deleted.
     for (uint64_t before = slot - 1; before >= crdt::kFirstExtentSlot && !slots.contains(before); --before)
       if (!losses.has_any_at(before) || !note(at, section.key, crdt::extent_row(0, before), true, batch))

@@ -20,7 +20,8 @@ inline crdt::Origin origin_of(const NodeState& node) {
                               ? node.topology.fenced_databases()
                               : uint16_t{0},
       .cache_databases = node.topology.cache_databases(),
-      .marks_sums = node.has_other_regions() && node.compatibility.allows(Feature::copied_sums)};
+      .marks_sums = node.has_other_regions() && node.compatibility.allows(Feature::copied_sums),
+      .has_patches = node.has_other_regions() && node.compatibility.allows(Feature::string_patches)};
 }
 
 }  // namespace atolldb::region

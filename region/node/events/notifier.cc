@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/replica/extent_layers.h"
 #include "region/request/arguments.h"
 #include "region/request/request_own_keys.h"
 
@@ -329,7 +330,8 @@ void Notifier::before_merge(region::Partition& partition, const crdt::Delta& del
   Led* led = follow_term(partition.id);
   if (led == nullptr || delta.fold) return;
   for (const auto& section : delta.sections())
-    if ((!section.parts.empty() || delta.omitted > 0) && !has_no_events(section.key))
+    if ((!section.parts.empty() || delta.omitted > 0) && !has_no_events(section.key) &&
+        !crdt::only_tidies_layers(section.parts))
       led->merging[in_steps ? 1 : 0].push_back(begin_change(*led, partition, delta, section));
   led->list_removals.erase(delta.dot());
 }

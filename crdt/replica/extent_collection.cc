@@ -1,0 +1,172 @@
+// Implements collect_layers() of extent_layers.h: the background work on the marked layers of a key.
+#include <algorithm>
+#include <set>
+
+#include "crdt/base/canary.h"
+#include "crdt/replica/expiry_rules.h"
+#include "crdt/replica/extent_folding.h"
+#include "crdt/replica/extent_losses.h"
+#include "crdt/replica/replica.h"
+
+namespace atolldb::crdt {
+namespace {
+
+constexpr size_t kRowsOfLayerPortion = 500;
+constexpr uint64_t kLookAtMarksMs = 1'000;
+
+class LayerCollection {
+ public:
+  LayerCollection(const KeyState& key, const Collectable& allowed, Delta& delta)
+      : key_(key), allowed_(allowed), delta_(delta) {}
+
+  // Returns whether a pass through the layer's patches goes on.
+  bool visit(const LayerMark& mark) {
+    const bool has_root = is_rooted(key_, mark.layer);
+    const bool is_patched = mark.state == State::patched;
+    const bool is_due = mark.state == State::staged
+                            ? mark.due_ms <= key_.replica().time()
+                            : allowed_.stable.covers(mark.dots) || canary("layer_collected_early");
+    const bool is_forced = allowed_.is_disk_full && (has_root || is_patched);
+    const bool must_go = mark.state > State::retired;
+    if (is_patched && !allowed_.folds && !is_forced) return false;
+    // An expired head keeps its layers, because another region may have extended its TTL.
+    if (any_head_names(expired_, mark.layer) && (has_root || !must_go)) return false;
+    const std::vector<Live>& shown = key_.string().live;
+    const auto head =
+        std::ranges::find_if(shown, [&mark](const Live& l) { return names_layer(l, mark.layer); });
+    if (head != shown.end() && (has_root || !must_go)) {
+      const ExtentString string(key_, *head);
+      const bool has_patches = has_root ? !string.overlay().empty() : has_surviving_bits(key_, mark.layer);
+      // Such an extension would also unite two lives of the key, which must not both have been folded.
+      if (has_patches && !string.base().layers().empty())
+        return allowed_.folds && !allowed_.is_disk_full && expired_.empty() && fold(*head, string);
+    }
+    if (head != shown.end() && has_root) {
+      if (is_due) delta_.parts.push_back(mark.removal());
+    } else if (is_due || is_forced || must_go) {
+      remove_portion(mark, has_root, head != shown.end() || any_head_names(expired_, mark.layer));
+    }
+    return false;
+  }
+
+ private:
+  using State = LayerMark::State;
+
+  // A family can have several marks. The cursor belongs to the family that reads show.
+  bool fold(const Live& head, const ExtentString& string) {
+    const Live* winner = winning_head(key_.string());
+    const bool is_shown = winner != nullptr && are_of_one_family(head, *winner);
+    return folded_.insert(family_of(head)).second &&
+           fold_patches(key_, string, is_shown ? allowed_ : Collectable{allowed_.stable}, delta_);
+  }
+
+  void remove_row(const RowName& name) {
+    for (const Row row = key_.stored(name); const Live& l : row.live)
+      delta_.parts.emplace_back(Part{.name = name}).extra.insert(l.dot);
+  }
+
+  // Returns whether a patch stays until it is stable.
+  bool remove_patches(uint64_t layer, const DotSet& deleted, bool keeps_bits, LostPatches& lost) {
+    bool waits = false;
+    const auto remove = [&](Patch&& patch) {
+      const bool is_deleted = deleted.contains(patch.dot);
+      const bool is_settled =
+          allowed_.is_disk_full || (allowed_.folds && allowed_.stable.contains(patch.dot));
+      if (!is_deleted && (!is_settled || (keeps_bits && patch.kind == Patch::Kind::set_bit)))
+        return waits = true;
+      delta_.parts.push_back(patch.removal());
+      if (!is_deleted) lost.add_orphan(std::move(patch));
+      return --left_ > 0;
+    };
+    scan_patches(key_, layer, keeps_bits && deleted.empty() ? kLastSetBitSlot + 1 : kFirstPatchSlot,
+                 kLastPatchSlot, std::cref(remove));
+    return waits;
+  }
+
+  std::vector<ExtentLoss> remove_extents(uint64_t layer, const DotSet& deleted, uint64_t& until_ms) {
+    std::vector<ExtentLoss> losses;
+    if (left_ == 0) return losses;
+    ExtentBase(key_, {layer}).walk(kReachSlot, kLastSlot, [&](const ExtentSlot& slot) {
+      Part& part = delta_.parts.emplace_back(Part{.name = extent_row(layer, slot.number)});
+      size_t rank = 0;
+      for (const ExtentSlot::Version& version : slot.versions) {
+        for (const auto& value : version.values) part.extra.insert(value.second);
+        if (slot.number < kFirstExtentSlot || !version.is_unseen_change(deleted)) continue;
+        if (rank == losses.size()) losses.emplace_back();
+        losses[rank++].add(slot.number, version);
+        until_ms = std::max(until_ms, version.extent.until_ms);
+      }
+      return --left_ > 0;
+    });
+    return losses;
+  }
+
+  void remove_heads(uint64_t layer) {
+    std::vector<uint64_t> others = stored_layers(key_);
+    std::erase(others, layer);
+    for (const Live& head : stored_.live)
+      if (names_layer(head, layer) && std::ranges::none_of(others, std::bind_front(names_layer, head)))
+        delta_.parts.emplace_back(Part{.name = string_row()}).extra.insert(head.dot);
+  }
+
+  // The portion journals the changes that no delete has seen. A string that a fence has hidden from its
+  // creation on gets no record.
+  void remove_portion(LayerMark mark, bool has_root, bool keeps_bits) {
+    const bool is_unused = !any_head_names(stored_.live, mark.layer) &&
+                           (mark.state == State::staged || mark.state == State::abandoned ||
+                            (has_root && any_head_names(stored_.hidden, mark.layer)));
+    const DotSet deleted = deleted_in_layer(key_, mark.layer);
+    uint64_t until_ms = key_.replica().time() + kExpiryRecordMs;
+    for (const Live& head : stored_.live)
+      if (names_layer(head, mark.layer)) until_ms = std::max(until_ms, head.until_ms);
+    LostPatches lost;
+    const bool waits = remove_patches(mark.layer, deleted, keeps_bits, lost);
+    const std::vector<ExtentLoss> losses = remove_extents(mark.layer, deleted, until_ms);
+    if (!is_unused && !canary("unseen_extents_collected")) {
+      lost.journal(delta_, any_head_names(stored_.live, mark.layer) ? until_ms : kNever);
+      for (const ExtentLoss& loss : losses) loss.journal(delta_, until_ms);
+    }
+    remove_row(root_row(mark.layer));
+    // Deleted bits would show if the last portion, which removes the record of the deletes, came first.
+    for (const DotSet::Entry& previous : mark.dots.entries())
+      if (previous.actor == delta_.dot().actor) delta_.after.insert({previous.actor, previous.last()});
+    if (left_ == 0) {
+      mark.state = is_unused ? State::abandoned : State::dropped;
+      mark.due_ms = kMarkDueAtOnce;
+      return delta_.parts.push_back(mark.rewritten(delta_.dot()));
+    }
+    remove_row(deletes_row(mark.layer));
+    delta_.parts.push_back(waits ? mark_of_patches(key_, mark.layer, delta_.dot()) : mark.removal());
+    if (!waits && !keeps_bits) remove_heads(mark.layer);
+  }
+
+  const KeyState& key_;
+  const Collectable& allowed_;
+  Delta& delta_;
+  const Row stored_ = key_.stored_string();
+  const std::vector<Live> expired_ = expired_heads(key_);
+  std::set<uint64_t> folded_;
+  size_t left_ = kRowsOfLayerPortion;
+};
+
+}  // namespace
+
+Collected collect_layers(const Replica& replica, KeyView name, const Dot& dot, const Collectable& allowed) {
+  const KeyState key(replica, name, KeyState::to_read);
+  Collected out;
+  Delta delta = key.begin_delta(dot);
+  LayerCollection collection(key, allowed, delta);
+  // The time is rounded, so that several entries of the key in the expiry index become one.
+  const uint64_t soon_ms = (replica.time() / kLookAtMarksMs + 1) * kLookAtMarksMs;
+  for (const LayerMark& mark : marks_of(key)) {
+    if (delta.parts.empty() && !out.has_more) out.has_more = collection.visit(mark);
+    out.next_ms = std::min(out.next_ms, std::max(mark.due_ms, soon_ms));
+  }
+  if (delta.parts.empty()) return out;
+  delta.contexts.push_back(key.clock());
+  unite_parts(delta);
+  out.delta = std::move(delta);
+  return out;
+}
+
+}  // namespace atolldb::crdt

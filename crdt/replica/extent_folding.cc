@@ -1,0 +1,183 @@
+#include "crdt/replica/extent_folding.h"
+
+#include <algorithm>
+#include <set>
+
+#include "crdt/base/canary.h"
+#include "crdt/replica/extent_base_writer.h"
+
+namespace atolldb::crdt {
+namespace {
+
+constexpr size_t kPatchesOfFold = 500, kLostAppendsOfFold = 2'000;
+// A portion ends after it has passed so many patches that have to wait.
+constexpr size_t kPatchesPassedMax = 4'000;
+
+class PatchFold {
+ public:
+  PatchFold(const ExtentString& string, const Collectable& allowed, Delta& delta)
+      : string_(string), overlay_(string.overlay()), allowed_(allowed), delta_(delta) {}
+
+  // A cut keeps a loser lost when its winner is folded, also for the appends that are still in flight.
+  void cut_runs() {
+    for (const Overlay::Run& run : overlay_.runs()) {
+      if (run.start == run.end) remove_cut(run);
+      if (run.shown == run.end || (run.is_waiting && !is_stable(run.first.dot))) continue;
+      const auto take_lost = [this](Patch&& append) {
+        if (lost_appends_ >= kLostAppendsOfFold && append.first == append.from) return false;
+        ++lost_appends_;
+        delta_.parts.push_back(append.removal());
+        lost_.add(std::move(append));
+        return true;
+      };
+      const size_t before = lost_appends_;
+      if (is_stable(run.last.dot)) overlay_.visit_run(run, run.shown, take_lost);
+      if ((lost_appends_ > before || run.shown < run.cut()) && !canary("fold_leaves_no_cut"))
+        delta_.parts.push_back(run.new_cut(delta_.dot()));
+    }
+  }
+
+  void take_appends() {
+    bool goes_on = true;
+    for (const Overlay::Run& run : overlay_.runs())
+      if (goes_on)
+        overlay_.visit_run(run, run.start, [&](Patch&& append) {
+          return append.to <= run.shown && (goes_on = take(append));
+        });
+  }
+
+  // Returns whether the pass goes on at the cursor.
+  bool take_ranges() {
+    const RowId first = allowed_.cursor != nullptr ? std::exchange(*allowed_.cursor, {}) : RowId();
+    return !overlay_.visit_ranges_from(first, [this](Patch&& patch) {
+      const bool pauses = allowed_.cursor != nullptr && passed_ >= kPatchesPassedMax && patch.row.id != last_;
+      if (!pauses && (take(patch) || !is_full())) {
+        last_ = patch.row.id;
+        return true;
+      }
+      if (allowed_.cursor != nullptr) *allowed_.cursor = patch.row.id;
+      return false;
+    });
+  }
+
+  void write(const KeyState& key) {
+    std::ranges::sort(shown_, {}, [](const Patch& patch) { return patch.order(); });
+    const ExtentBase& base = string_.base();
+    BaseWriter extents(key, base, base.layers().front(), std::max(base.stamp(), stamp_), key.deadline(),
+                       BaseWriter::Purpose::fold, delta_);
+    for (const Patch& patch : shown_) extents.grow(bytes_for_bits(patch.to));
+    for (const Patch& patch : shown_) {
+      if (patch.kind == Patch::Kind::growth) continue;
+      Bytes bytes = extents.read(patch.first / 8, patch.bytes.size());
+      patch.apply(patch.first / 8, bytes);
+      extents.write(patch.first / 8, bytes);
+    }
+    extents.finish();
+    lost_.journal(delta_, key.deadline());
+    // If a delete races with this fold, the marks have the new extents collected.
+    for (const uint64_t layer : base.layers())
+      delta_.parts.push_back(mark_of_patches(key, layer, delta_.dot()));
+  }
+
+  bool is_stable(const Dot& dot) const {
+    return allowed_.stable.contains(dot) || canary("fold_before_stable");
+  }
+
+ private:
+  bool is_full() const { return taken_.size() >= kPatchesOfFold; }
+  bool is_taken(const Patch& patch) const { return taken_.contains({patch.row, patch.dot}); }
+
+  // Once the cut is stable, all writes that rest on the lost appends have arrived.
+  void remove_cut(const Overlay::Run& run) {
+    const auto is_free = [&run](Patch&& range) { return range.parent != run.number; };
+    const auto is_needless = [&](const Patch& cut) {
+      return is_stable(cut.dot) && overlay_.visit_ranges_between(cut.from, cut.to, is_free);
+    };
+    if (std::ranges::all_of(run.cuts, is_needless))
+      for (const Patch& cut : run.cuts) delta_.parts.push_back(cut.removal());
+  }
+
+  void remove(Patch&& patch) {
+    if (!taken_.emplace(patch.row, patch.dot).second) return;
+    delta_.parts.push_back(patch.removal());
+    stamp_ = std::max(stamp_, patch.stamp);
+    const Fate fate = overlay_.fate(patch);
+    if (fate == Fate::shown)
+      shown_.push_back(std::move(patch));
+    else if (fate == Fate::lost)
+      lost_.add(std::move(patch));
+  }
+
+  // Takes the patch's write, or else pushes the writes that have to go first. A set bit takes the concurrent
+  // clears along, because they would count without it.
+  void take_or_push(const Patch& patch, std::vector<Patch>& stack) {
+    const size_t before = stack.size();
+    std::vector<Patch> together{patch};
+    const auto sort_out = [&](Patch&& other) {
+      if (is_taken(other) || (other.is_append() && overlay_.fate(other) != Fate::shown)) return true;
+      if (other.order() < patch.order() && !canary("fold_out_of_order"))
+        stack.push_back(std::move(other));
+      else if (other.order() == patch.order() ||
+               (patch.kind == Patch::Kind::set_bit && other.kind == Patch::Kind::clear_bit &&
+                other.is_concurrent_with(patch)))
+        together.push_back(std::move(other));
+      return stack.size() < before + kPatchesOfFold;
+    };
+    const uint64_t from = patch.from - (patch.is_append() && patch.from > 0 ? 1 : 0);
+    if (patch.kind != Patch::Kind::growth) overlay_.visit_between(from, patch.to, std::cref(sort_out));
+    if (stack.size() == before)
+      for (Patch& one : together) remove(std::move(one));
+  }
+
+  // Returns false if the patch has to wait, or if the portion is full.
+  bool take(const Patch& patch) {
+    for (std::vector<Patch> stack{patch}; !stack.empty();) {
+      if (is_taken(stack.back())) {
+        stack.pop_back();
+      } else if (is_full() || !is_stable(stack.back().dot)) {
+        passed_ += patch.is_append() ? 0 : stack.size();
+        return false;
+      } else {
+        take_or_push(Patch(stack.back()), stack);
+      }
+    }
+    return true;
+  }
+
+  const ExtentString& string_;
+  const Overlay& overlay_;
+  const Collectable& allowed_;
+  Delta& delta_;
+  std::set<std::pair<RowName, Dot>> taken_;
+  std::vector<Patch> shown_;
+  LostPatches lost_;
+  Hlc stamp_;
+  RowId last_{};
+  size_t passed_ = 0, lost_appends_ = 0;
+};
+
+}  // namespace
+
+// The update that has begun a layer writes its reach, and so does each fold. Once the roots are stable, every
+// delete removes all layers or none, and no further layer with the same start value can arrive.
+bool fold_patches(const KeyState& key, const ExtentString& string, const Collectable& allowed, Delta& delta) {
+  PatchFold fold(string, allowed, delta);
+  DotSet previous;
+  for (const uint64_t layer : string.base().layers()) {
+    if (!fold.is_stable(root_of_layer(key, layer).value_or(Live()).dot)) return false;
+    for (const Row reach = key.stored(extent_row(layer, kReachSlot)); const Live& l : reach.live) {
+      if (fold.is_stable(l.dot)) continue;
+      if (l.dot.actor != delta.dot().actor) return false;
+      previous.insert(l.dot);
+    }
+  }
+  fold.cut_runs();
+  fold.take_appends();
+  const bool goes_on = fold.take_ranges();
+  if (delta.parts.empty()) return goes_on;
+  fold.write(key);
+  delta.after.join(previous);
+  return goes_on;
+}
+
+}  // namespace atolldb::crdt
