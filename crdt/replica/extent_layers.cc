@@ -39,7 +39,7 @@ Part record_of_delete(const KeyRows& key, uint64_t layer, const Dot& dot) {
 }
 
 void drop_layer(const KeyState& key, uint64_t layer, Delta& delta) {
-  const LayerMark mark{.layer = layer, .dots = removal_of_row(key, mark_row(layer)).extra};
+  const LayerMark mark{.layer = layer, .dots = removal_of_row(key, crdt::mark_row(layer)).extra};
   delta.parts.push_back(mark.rewritten(delta.dot()));
   delta.parts.push_back(removal_of_row(key, root_row(layer)));
   if (!canary("deleted_bits_return")) delta.parts.push_back(record_of_delete(key, layer, delta.dot()));
