@@ -26,7 +26,7 @@ class LayerCollection {
     const bool is_due = mark.state == State::staged
                             ? mark.due_ms <= key_.replica().time()
                             : allowed_.stable.covers(mark.dots) || canary("layer_collected_early");
-    const bool is_forced = allowed_.is_disk_full && (has_root || is_patched);
+    const bool is_forced = allowed_.is_disk_full && (has_root || mark.state != State::retired);
     const bool must_go = mark.state > State::retired;
     if (is_patched && !allowed_.folds && !is_forced) return false;
     // An expired head keeps its layers, because another region may have extended its TTL.
@@ -43,7 +43,15 @@ class LayerCollection {
     }
     if (head != shown.end() && has_root) {
       if (is_due) delta_.parts.push_back(mark.removal());
-    } else if (is_due || is_forced || must_go) {
+    } else if (is_patched && is_due && mark.items == 0 && !is_forced) {
+      // A portion must not overtake the delete, whose dot is unknown. This mark is stable only after the
+      // delete.
+      LayerMark condemned = mark;
+      condemned.items = 1;
+      delta_.parts.push_back(condemned.rewritten(delta_.dot()));
+    } else if (is_due || is_forced || (must_go && mark.dots.find(delta_.dot().actor) != nullptr)) {
+      // On a full disk, the portion may overtake the delete, and must not leave a string with gaps.
+      if (is_forced) delta_.parts.push_back(key_.seen_item(root_row(mark.layer), {}));
       remove_portion(mark, has_root, head != shown.end() || any_head_names(expired_, mark.layer));
     }
     return false;

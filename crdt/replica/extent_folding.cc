@@ -20,8 +20,12 @@ class PatchFold {
 
   // A cut keeps a loser lost when its winner is folded, also for the appends that are still in flight.
   void cut_runs() {
+    for (const Overlay::Run& run : overlay_.runs())
+      if (run.shown < std::min({run.end, run.cut(), undecided_from_}) && !has_stable_winners(run))
+        undecided_from_ = run.shown;
     for (const Overlay::Run& run : overlay_.runs()) {
       if (run.start == run.end) remove_cut(run);
+      if (run.shown >= undecided_from_) continue;
       if (run.shown == run.end || (run.is_waiting && !is_stable(run.first.dot))) continue;
       const auto take_lost = [this](Patch&& append) {
         if (lost_appends_ >= kLostAppendsOfFold && append.first == append.from) return false;
@@ -87,13 +91,30 @@ class PatchFold {
   bool is_full() const { return taken_.size() >= kPatchesOfFold; }
   bool is_taken(const Patch& patch) const { return taken_.contains({patch.row, patch.dot}); }
 
+  // A loser must not vanish in a region that still lacks the winner.
+  bool has_stable_winners(const Overlay::Run& run) const {
+    const auto is_settled = [&](Patch&& other) {
+      return is_stable(other.dot) || (other.is_append() ? other.run == run.number : other.has_seen(run.last));
+    };
+    uint64_t end_of_first = run.end;
+    overlay_.visit_run(run, run.shown, [&end_of_first](Patch&& append) {
+      end_of_first = append.to;
+      return false;
+    });
+    return overlay_.visit_between(run.shown, end_of_first, is_settled) &&
+           overlay_.visit_ranges_between(end_of_first, run.end, is_settled);
+  }
+
   // Once the cut is stable, all writes that rest on the lost appends have arrived.
   void remove_cut(const Overlay::Run& run) {
     const auto is_free = [&run](Patch&& range) { return range.parent != run.number; };
     const auto is_needless = [&](const Patch& cut) {
       return is_stable(cut.dot) && overlay_.visit_ranges_between(cut.from, cut.to, is_free);
     };
-    if (std::ranges::all_of(run.cuts, is_needless))
+    const auto rests_on_it = [&run](const Overlay::Run& other) {
+      return other.start < other.end && other.first.parent == run.number && other.cuts.empty();
+    };
+    if (std::ranges::all_of(run.cuts, is_needless) && std::ranges::none_of(overlay_.runs(), rests_on_it))
       for (const Patch& cut : run.cuts) delta_.parts.push_back(cut.removal());
   }
 
@@ -108,14 +129,15 @@ class PatchFold {
       lost_.add(std::move(patch));
   }
 
-  // Takes the patch's write, or else pushes the writes that have to go first. A set bit takes the concurrent
-  // clears along, because they would count without it.
+  // Takes the patch's write, or else pushes the writes that have to go first or to become stable. A set bit
+  // takes the concurrent clears along, because they would count without it.
   void take_or_push(const Patch& patch, std::vector<Patch>& stack) {
     const size_t before = stack.size();
     std::vector<Patch> together{patch};
     const auto sort_out = [&](Patch&& other) {
       if (is_taken(other) || (other.is_append() && overlay_.fate(other) != Fate::shown)) return true;
-      if (other.order() < patch.order() && !canary("fold_out_of_order"))
+      if (other.order() < patch.order() ? !canary("fold_out_of_order")
+                                        : !is_stable(other.dot) && other.is_concurrent_with(patch))
         stack.push_back(std::move(other));
       else if (other.order() == patch.order() ||
                (patch.kind == Patch::Kind::set_bit && other.kind == Patch::Kind::clear_bit &&
@@ -134,7 +156,7 @@ class PatchFold {
     for (std::vector<Patch> stack{patch}; !stack.empty();) {
       if (is_taken(stack.back())) {
         stack.pop_back();
-      } else if (is_full() || !is_stable(stack.back().dot)) {
+      } else if (is_full() || !is_stable(stack.back().dot) || stack.back().to > undecided_from_) {
         passed_ += patch.is_append() ? 0 : stack.size();
         return false;
       } else {
@@ -153,6 +175,7 @@ class PatchFold {
   LostPatches lost_;
   Hlc stamp_;
   RowId last_{};
+  uint64_t undecided_from_ = UINT64_MAX;  // A run loses here, and its cut has to wait.
   size_t passed_ = 0, lost_appends_ = 0;
 };
 

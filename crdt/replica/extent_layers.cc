@@ -72,7 +72,7 @@ Part part_with_value(const RowName& row, Live&& value) {
 
 Part LayerMark::rewritten(const Dot& dot) const {
   Bytes value(1, static_cast<char>(state));
-  if (state == State::staged)
+  if (state == State::staged || items != 0)
     for (const uint64_t number : {restore, items, content}) append_big_endian(value, number);
   Part part = part_with_value(mark_row(layer), {.dot = dot, .value = std::move(value), .until_ms = due_ms});
   part.extra = dots;
