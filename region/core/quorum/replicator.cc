@@ -60,7 +60,8 @@ const Dot* Replicator::pass_turn(const Follower& follower) {
   const auto is_next = [&](const Follower& one) {
     const Peer* peer = term_.node.peers.find(one.node);
     return one.rings != 0 && peer != nullptr && peer->up && peer->vote && !peer->full &&
-           !peer->is_catching_up() && !one.stream.acked().contains(huge->dot);
+           !peer->is_catching_up() && !one.judged.contains(huge->dot) &&
+           !one.stream.acked().contains(huge->dot);
   };
   const auto& all = term_.quorum.followers();
   const auto next = std::ranges::find_if(all, is_next);
