@@ -53,7 +53,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
           state_, state_.work, state_.journal, state_.held, partitions(),
           [this] {
             checkpoint();
-            return disk_.checkpoint_runs();
+            return disk_.checkpoint_runs() || disk_.awaits_huge_update();
           },
           [this](Partition& partition) { partitions_.wake(partition); }),
       disk_(state_, state_.own, state_.compatibility, state_.work, state_.journal, state_.held, state_.peers,

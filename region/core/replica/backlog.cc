@@ -120,6 +120,9 @@ std::optional<uint64_t> Backlog::oldest_ms(const crdt::DotSet& among) const {
     const Entry entry = at(sequence);
     if (!among.contains(entry.dot)) continue;
     if (noted && entry.bytes >= node_.clears.huge_bytes_min) break;  // Reading would copy the update.
+    // A new huge update is missing in `ages` for at most a second.
+    const HugeUpdate::Logged* huge = work_.huge_update.find(node_.now.monotonic);
+    if (huge != nullptr && huge->at == entry.at) return node_.data_time_ms();
     const auto stamp = read_stamp(entry);
     if (!stamp) break;
     const uint64_t logged_ms = stamp->wall_ms();
