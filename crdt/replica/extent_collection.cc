@@ -26,9 +26,10 @@ class LayerCollection {
     const bool is_due = mark.state == State::staged
                             ? mark.due_ms <= key_.replica().time()
                             : allowed_.stable.covers(mark.dots) || canary("layer_collected_early");
-    const bool is_forced = allowed_.is_disk_full && (has_root || mark.state != State::retired);
+    // A missing root may still be in flight, so even a full disk waits for such a layer.
+    const bool is_forced = allowed_.is_disk_full && has_root && !is_patched;
     const bool must_go = mark.state > State::retired;
-    if (is_patched && !allowed_.folds && !is_forced) return false;
+    if (is_patched && !allowed_.folds) return false;
     // An expired head keeps its layers, because another region may have extended its TTL.
     if (any_head_names(expired_, mark.layer) && (has_root || !must_go)) return false;
     const std::vector<Live>& shown = key_.string().live;
@@ -43,15 +44,13 @@ class LayerCollection {
     }
     if (head != shown.end() && has_root) {
       if (is_due) delta_.parts.push_back(mark.removal());
-    } else if (is_patched && is_due && mark.items == 0 && !is_forced) {
+    } else if (is_patched && is_due && mark.items == 0) {
       // A portion must not overtake the delete, whose dot is unknown. This mark is stable only after the
       // delete.
       LayerMark condemned = mark;
       condemned.items = 1;
       delta_.parts.push_back(condemned.rewritten(delta_.dot()));
     } else if (is_due || is_forced || (must_go && mark.dots.find(delta_.dot().actor) != nullptr)) {
-      // On a full disk, the portion may overtake the delete, and must not leave a string with gaps.
-      if (is_forced) delta_.parts.push_back(key_.seen_item(root_row(mark.layer), {}));
       remove_portion(mark, has_root, head != shown.end() || any_head_names(expired_, mark.layer));
     }
     return false;
@@ -78,12 +77,11 @@ class LayerCollection {
     bool waits = false;
     const auto remove = [&](Patch&& patch) {
       const bool is_deleted = deleted.contains(patch.dot);
-      const bool is_settled =
-          allowed_.is_disk_full || (allowed_.folds && allowed_.stable.contains(patch.dot));
+      const bool is_settled = allowed_.folds && allowed_.stable.contains(patch.dot);
       if (!is_deleted && (!is_settled || (keeps_bits && patch.kind == Patch::Kind::set_bit)))
         return waits = true;
       delta_.parts.push_back(patch.removal());
-      if (!is_deleted) lost.add_orphan(std::move(patch));
+      if (!is_deleted) lost.add_orphan(key_, std::move(patch));
       return --left_ > 0;
     };
     scan_patches(key_, layer, keeps_bits && deleted.empty() ? kLastSetBitSlot + 1 : kFirstPatchSlot,

@@ -78,6 +78,9 @@ class PatchFold {
     }
     extents.finish();
     lost_.journal(delta_, key.deadline());
+    // Heads keep naming a marked layer, so its bits show in the regions that still lack this fold.
+    for (const uint64_t layer : string_.rootless_layers())
+      if (has_surviving_bits(key, layer)) delta_.parts.push_back(mark_of_patches(key, layer, delta_.dot()));
     // If a delete races with this fold, the marks have the new extents collected.
     for (const uint64_t layer : base.layers())
       delta_.parts.push_back(mark_of_patches(key, layer, delta_.dot()));

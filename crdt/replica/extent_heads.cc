@@ -12,6 +12,12 @@ namespace {
 
 uint64_t family_of_sibling(const Live& l) { return l.is_head() ? family_of(l) : family_of_value(l.value); }
 
+std::vector<Live> heads_among(const std::vector<Live>& siblings) {
+  std::vector<Live> heads;
+  std::ranges::copy_if(siblings, std::back_inserter(heads), &Live::is_head);
+  return heads;
+}
+
 // A whole value that equals the start value of a family becomes a head of that family, without layers.
 bool absorb_start_values(std::vector<Live>& siblings) {
   if (std::ranges::none_of(siblings, may_have_patches)) return false;
@@ -63,10 +69,14 @@ void KeyState::resolve_heads() {
     if (!counts) rootless.push_back(l);
     return !counts;
   });
+  const std::vector<Live> rooted = rootless.empty() ? std::vector<Live>() : heads_among(siblings);
   for (Live& head : rootless) {
     altered_ = true;
     if (const std::optional<uint64_t> family = family_of_survivor(head)) {
       head.value = head_value(*family, 0, layers_of(head), true);
+      // The head ends with the fold of its bits, so it must not decide the rank or the TTL of its family.
+      for (const Live& kin : rooted)
+        if (are_of_one_family(head, kin) && kin.hlc <= head.hlc) head.hlc = Hlc{kin.hlc.value - 1};
       insert_sorted(siblings, std::move(head));
     } else if (std::ranges::any_of(stored_layers(*this), std::bind_front(names_layer, head))) {
       rootless_heads_.push_back(std::move(head));

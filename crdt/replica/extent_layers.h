@@ -30,6 +30,7 @@ struct LayerMark {
   uint64_t layer = 0;
   State state = State::dropped;
   uint64_t due_ms = kMarkDueAtOnce;
+  // The mark of patches has one item if its writer has found that no string needs the layer.
   uint64_t restore = 0, items = 0;  // A staged layer has so many items of this restore.
   uint64_t content = 0;             // This is the sum of the hashes of those items.
   DotSet dots = {};

@@ -156,10 +156,11 @@ bool LostPatches::add(Patch&& patch) {
   return true;
 }
 
-bool LostPatches::add_orphan(Patch&& patch) {
+bool LostPatches::add_orphan(const KeyState& key, Patch&& patch) {
   using enum Patch::Kind;
   is_orphan_ = true;
-  return patch.kind == clear_bit || patch.kind == growth || patch.kind == cut || add(std::move(patch));
+  if (patch.kind == clear_bit && std::ranges::all_of(key.string().live, &Live::is_head)) return true;
+  return patch.kind == growth || patch.kind == cut || add(std::move(patch));
 }
 
 std::vector<ExtentLoss> LostPatches::take() {
@@ -327,7 +328,7 @@ std::vector<ExtentLoss> ExtentLosses::of_orphan(uint64_t layer, bool wants_all) 
   scan_patches(key_, layer, has_bits ? kLastSetBitSlot + 1 : kFirstPatchSlot, kLastPatchSlot,
                [&](Patch&& patch) {
                  return deleted.contains(patch.dot) ||
-                        (patches.add_orphan(std::move(patch)) && (wants_all || patches.empty()));
+                        (patches.add_orphan(key_, std::move(patch)) && (wants_all || patches.empty()));
                });
   std::vector<ExtentLoss> losses = patches.take();
   if (!wants_all && !losses.empty()) return losses;

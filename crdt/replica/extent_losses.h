@@ -52,8 +52,8 @@ class LostPatches {
  public:
   // These return false if there is no room for the patch. The last loss is then partial.
   bool add(Patch&& patch);
-  // A delete makes an orphan's cleared bits and its growth pointless, so they are left out.
-  bool add_orphan(Patch&& patch);
+  // An orphan's growth is no loss, and its cleared bits are lost only beside a whole value.
+  bool add_orphan(const KeyState& key, Patch&& patch);
   bool empty() const { return patches_.empty(); }
   std::vector<ExtentLoss> take();
   void journal(Delta& delta, uint64_t until_ms);

@@ -185,13 +185,16 @@ void ExtentWriter::resume(const LayerMark& mark, const Live& root, uint64_t save
 }
 
 // No other region can delete a value of this draft without seeing the root, so such a value needs no stub.
+// A short value gets none, because a concurrent APPEND rewrites it whole, and would count as a delete.
 void ExtentWriter::convert(Bytes value, Hlc stamp) {
   family_ = uses_patches_ && !canary("equal_starts_are_rivals")
                 ? family_of_value(value)
                 : hash_of(std::to_string(stamp.value), value).low;
   LayerSource source;
   for (const Live& l : key_.string().live) {
-    if (!uses_patches_ || l.is_head() || l.value != value || key_.replica().is_provisional(l.dot)) continue;
+    if (!uses_patches_ || value.size() <= kWholeStringBytesMax || l.is_head() || l.value != value ||
+        key_.replica().is_provisional(l.dot))
+      continue;
     source.values.insert(l.dot);
     stubs_.push_back(stub_of(l, family_));
   }
@@ -269,7 +272,9 @@ Live ExtentWriter::next_head() const {
   std::vector<uint64_t> layers = base.layers();
   if (layers.empty()) layers.push_back(layer_);
   for (const uint64_t layer : stored_.rootless_layers())
-    if (key_.awaits_heads() || has_surviving_bits(key_, layer)) layers.push_back(layer);
+    if (key_.awaits_heads() || has_surviving_bits(key_, layer) ||
+        std::ranges::count(marks_of(key_), layer, &LayerMark::layer) > 0)
+      layers.push_back(layer);
   const uint64_t reach = uses_patches_ || base.has_tail() ? base.reach_of_heads() : length_;
   if (key_.string().live.size() > 1)
     head.hlc = std::max(hlc_, Hlc{winning_head(key_.string())->hlc.value + 1});
@@ -299,7 +304,7 @@ void ExtentWriter::replace_values(std::optional<Live> head) {
     if (kept.contains(l.dot)) let_stand(string, l.dot);
     // Another region may be converting an equal start value, and needs its stub.
     if (has_siblings && l.is_head() && family_of(l) == family_ && layers_of(l).empty() &&
-        !key_.replica().is_provisional(l.dot))
+        reach_of(l) > kWholeStringBytesMax && !key_.replica().is_provisional(l.dot))
       stubs_.push_back(stub_of(l, family_));
   }
   for (Live& stub : stubs_) insert_sorted(string.live, std::move(stub));
