@@ -33,14 +33,14 @@ def let_time_pass(*clients: Client) -> None:
     wait_until("the clocks advance", lambda: min(map(time_ms, clients)) > latest + 200)
 
 
-def losing_values(client: Client) -> dict[str, list[bytes]]:
-    """Returns the complete losing values of each key that has conflicts."""
+def losing_values(client: Client, is_complete: bool = True) -> dict[str, list[bytes]]:
+    """Returns the losing values of each key that has conflicts, or their beginnings."""
     found, cursor = defaultdict(list), b"0"
     while True:
         cursor, page = insist(client, "ATOLL.CONFLICTS", cursor, "COUNT", 1000)
         for words in page:
             entry = dict(zip(words[::2], words[1::2]))
-            if entry[b"value_bytes"] > len(entry[b"value"]):
+            if is_complete and entry[b"value_bytes"] > len(entry[b"value"]):
                 whole = insist(client, "ATOLL.CONFLICTS", "GET", entry[b"id"])
                 entry = dict(zip(whole[::2], whole[1::2]))
             found[entry[b"key"].decode()].append(entry[b"value"])

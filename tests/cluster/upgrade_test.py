@@ -315,7 +315,8 @@ class StringsFrom06(ClusterTest):
         for client in clients:
             found = pipeline(client, [("GET", key) for key in self.values])
             self.assertEqual([key for key, value in zip(self.values, found) if value != self.values[key]][:20], [])
-            self.assertEqual(sorted(set(losing_values(client)) ^ self.in_conflict)[:20], [])
+            listed = set(losing_values(client, is_complete=False))
+            self.assertEqual(sorted(self.listed_by_both - listed | listed - self.listed_by_any)[:20], [])
 
     def change(self, client: Client, keys: list[str]) -> None:
         commands = [append(b"more"), set_bit(3), set_range(1020, b"changed"), increment(16, 8184), set_bit(0, 0),
@@ -339,9 +340,11 @@ class StringsFrom06(ClusterTest):
             wait_until("the release stores pieces", lambda: client.call("SETBIT", "probe", 1 << 30, 0) == 0)
         run_races(self.cluster, [eu, us], races)
         self.values = dict(zip(keys, pipeline(eu, [("GET", key) for key in keys])))
-        self.in_conflict = set(losing_values(eu))
+        # The release lists a few losses in only one region.
+        in_eu, in_us = (set(losing_values(client, is_complete=False)) for client in (eu, us))
+        self.listed_by_both, self.listed_by_any = in_eu & in_us, in_eu | in_us
         deleted = [key for key in keys if self.values[key] is None]
-        self.assertTrue(self.in_conflict and stored_pieces(self.cluster, deleted[-1]))
+        self.assertTrue(self.listed_by_both and stored_pieces(self.cluster, deleted[-1]))
 
         eu = self.upgrade("eu-1")
         self.check(eu)

@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "crdt/base/printable.h"
 #include "crdt/deltas/extent_items.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_conflict.h"
@@ -211,6 +212,9 @@ class ExtentStory {
                      "redis.call('SETRANGE', KEYS[1], ARGV[1], ARGV[2]) return old",
                  .args = {std::to_string(offset), record(number)}};
     send(at, std::move(request), [=, this](const Response& response) {
+      world_.on_line(world_.now(), world_.machine(at, 0), LogLevel::info,
+                     "record " + record(number).substr(0, 1) + " at " + std::to_string(offset) + " -> " +
+                         printable(response.value));
       records_[number].is_done = response.outcome == Outcome::done;
       if (response.outcome == Outcome::unknown) unsure_offsets_.insert(offset);
       for (size_t other = 0; other < records_.size() && records_[number].is_done; ++other)
@@ -298,7 +302,7 @@ class ExtentStory {
              name + " has lost against no write of its bytes");
       expect(is_shown || write.may_be_replaced || unsure_offsets_.contains(write.offset) ||
                  lost.find(text) != Bytes::npos,
-             name + " has vanished");
+             name + " is neither shown nor among the losses " + lost);
       ++verdict_.judged;
     }
   }
