@@ -121,6 +121,10 @@ def is_written_whole(start: Value, command: Command) -> bool:
     return command.kind in CHANGE_KINDS - BIT_KINDS and len(command.apply(start) or b"") <= SHORT_BYTES_MAX
 
 
+def is_short_text(value: Value) -> bool:
+    return value is not None and len(value) <= SHORT_BYTES_MAX and value[:8].replace(b" ", b"").isalpha()
+
+
 def overlap(start: Value, one: Command, other: Command) -> bool:
     return any(a.start < b.stop and b.start < a.stop
                for a in one.written_bits(start) for b in other.written_bits(start))
@@ -157,12 +161,14 @@ def outcomes_of_changes(start: Value, earlier: Command, later: Command) -> list[
 def outcomes_of_delete(start: Value, removal: Command, other: Command, is_later: bool) -> list[Outcome]:
     """`removal` deletes or resets the key. `is_later` says whether it is the later command."""
     left = removal.apply(start)
-    if other.kind in (Kind.SET_BIT, Kind.RESET):
-        return [Outcome(set_bit(other.spans[0].start).apply(left))]
-    if other.kind is Kind.CLEAR_BIT:
-        return [Outcome(left), Outcome(left, other), Outcome(other.apply(left))]
     lost, survived = Outcome(left, other), Outcome(other.apply(start), None if left is None else removal)
     like_set = lost if is_later and left is not None else survived
+    # A bitmap is never written whole, but the first change of a short text may be.
+    of_text = [like_set] if is_short_text(start) and other.kind in BIT_KINDS else []
+    if other.kind in (Kind.SET_BIT, Kind.RESET):
+        return [Outcome(set_bit(other.spans[0].start).apply(left)), *of_text]
+    if other.kind is Kind.CLEAR_BIT:
+        return [Outcome(left), lost, Outcome(other.apply(left)), *of_text]
     if other.kind is Kind.REPLACE:
         return [like_set]
     return [lost, like_set] if len(start or b"") <= SHORT_BYTES_MAX else [lost]

@@ -56,7 +56,10 @@ def stored_pieces(cluster: Cluster, key: str) -> list[dict[str, int]]:
 
 
 def has_unfolded_changes(cluster: Cluster, key: str) -> bool:
-    return any(pieces.get("changes", 0) > 0 for pieces in stored_pieces(cluster, key))
+    """Bits that have survived a delete have no pieces to be folded into."""
+    with Client(cluster.port("eu-1")) as client:
+        return any(pieces["changes"] > (0 if pieces["count"] else insist(client, "BITCOUNT", key))
+                   for pieces in stored_pieces(cluster, key))
 
 
 def await_cleanup(cluster: Cluster, keys: Iterable[str]) -> None:

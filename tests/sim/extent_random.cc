@@ -56,7 +56,7 @@ class RandomExtents : ExtentRegions {
     if (dice_.chance(1, 2)) {
       added[1].insert(sites_[0].next);
       surely_added = added;
-      race({of(Op::set, "@")}, {}, {});
+      race({of(Op::set, "@" + Bytes(deletes ? 5000 : 0, '\0'))}, {}, {});
     }
     for (int round = 0; round < 30; ++round) {
       const size_t at = pass_time();

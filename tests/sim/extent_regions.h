@@ -226,6 +226,7 @@ class ExtentRegions {
     return read(bit_request("k", static_cast<uint32_t>(one), {}), at).values.at(0) == "1";
   }
   size_t extent_rows() {
+    while (sites_[0].data.sweeping()) sites_[0].data.sweep(100);
     return std::ranges::count_if(sites_[0].rows.rows,
                                  [](const auto& row) { return is_extent_row(row.first); });
   }
