@@ -50,7 +50,7 @@ class LayerCollection {
       LayerMark condemned = mark;
       condemned.items = 1;
       delta_.parts.push_back(condemned.rewritten(delta_.dot()));
-    } else if (is_due || is_forced || (must_go && mark.dots.find(delta_.dot().actor) != nullptr)) {
+    } else if (is_due || is_forced || (must_go && has_dropped(mark.layer))) {
       remove_portion(mark, has_root, head != shown.end() || any_head_names(expired_, mark.layer));
     }
     return false;
@@ -65,6 +65,13 @@ class LayerCollection {
     const bool is_shown = winner != nullptr && are_of_one_family(head, *winner);
     return folded_.insert(family_of(head)).second &&
            fold_patches(key_, string, is_shown ? allowed_ : Collectable{allowed_.stable}, delta_);
+  }
+
+  // Returns whether this actor has dropped the layer, so that its portions can name that update as `after`.
+  bool has_dropped(uint64_t layer) const {
+    return std::ranges::any_of(key_.stored(crdt::mark_row(layer)).live, [this](const Live& l) {
+      return l.dot.actor == delta_.dot().actor && l.until_ms == kMarkDueAtOnce;
+    });
   }
 
   void remove_row(const RowName& name) {

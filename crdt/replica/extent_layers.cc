@@ -56,7 +56,7 @@ void settle_stubs(const KeyState& key, const std::vector<Live>& staying, const s
   for (const Live& stub : key.stubs()) {
     const bool has_family = !ended.contains(family_of(stub)) &&
                             std::ranges::any_of(staying, std::bind_front(are_of_one_family, stub));
-    has_family || needed.contains(stub.dot) ? let_stand(string, stub.dot) : remove_stub(stub, string);
+    has_family || needed.contains(stub.dot) ? let_stand(string, stub.dot) : remove_sibling(stub, string);
   }
 }
 
@@ -173,9 +173,9 @@ uint64_t family_of_value(BytesView value) {
   return family;
 }
 
-void remove_stub(const Live& stub, Part& string) {
-  std::erase_if(string.live, [&stub](const Live& l) { return l.dot == stub.dot; });
-  string.extra.insert(stub.dot);
+void remove_sibling(const Live& sibling, Part& string) {
+  std::erase_if(string.live, [&sibling](const Live& l) { return l.dot == sibling.dot; });
+  string.extra.insert(sibling.dot);
 }
 
 std::vector<DotSet> deletes_of_layer(const KeyRows& key, uint64_t layer) {
@@ -230,9 +230,15 @@ void clear_beside_layers(const KeyState& key, Delta& delta) {
 }
 
 void retire_layers(const KeyState& key, const Row& string, Delta& delta) {
-  if (key.stubs().empty() && std::ranges::none_of(string.live, &Live::is_head)) return;
+  if (key.stubs().empty() && key.rootless_heads().empty() &&
+      std::ranges::none_of(string.live, &Live::is_head))
+    return;
   Part* part = find_part(delta, string_row());
   if (part == nullptr || find_part(delta, header_row()) != nullptr) return;
+  // Bits that have lost against the old value must not appear in the new one. Their layer stays an orphan.
+  for (const Live& head : key.rootless_heads())
+    if (may_have_patches(head) && !key.awaits_heads() && std::ranges::any_of(part->live, &Live::is_added))
+      remove_sibling(head, *part);
   const auto stays = [part](const Live& l) {
     return (part->context == Part::kNoContext && !part->extra.contains(l.dot)) ||
            find(part->live, l.dot) != nullptr;

@@ -56,7 +56,7 @@ std::vector<Live> expired_heads(const KeyState& key);
 // A family is that of the empty string plus the hashes of the start value's extents. Zeros add nothing.
 uint64_t hash_of_extent(uint64_t slot, const BitPlane& bits);
 uint64_t family_of_value(BytesView value);
-void remove_stub(const Live& stub, Part& string);
+void remove_sibling(const Live& sibling, Part& string);
 // Returns the dots that each of the latest removals of the layer's heads had seen.
 std::vector<DotSet> deletes_of_layer(const KeyRows& key, uint64_t layer);
 DotSet deleted_in_layer(const KeyRows& key, uint64_t layer);

@@ -409,7 +409,7 @@ std::optional<uint64_t> ExtentLosses::place_after(uint64_t place) const {
 
 void ExtentLosses::add_places_near(const Patch& write, std::set<uint64_t>& places) const {
   for (const Family& family : families_)
-    visit_lost_ranges(family.string.overlay(), write.from, write.to, [&places](Patch&& lost) {
+    visit_lost_ranges(family.string.overlay(), write.first, write.end(), [&places](Patch&& lost) {
       places.insert(slot_at(lost.from / 8));
       return true;
     });

@@ -154,7 +154,9 @@ void PatchWriter::finish(const KeyState& key, const ExtentString& string, uint64
     add_patches(key, layer, write, may_collide, delta);
   }
   lost.journal(delta, key.deadline());
-  delta.parts.push_back(mark_of_patches(key, layer, dot));
+  // The marks of other nodes stay, because a delete may see this change without seeing theirs.
+  Part& mark = delta.parts.emplace_back(mark_of_patches(key, layer, dot));
+  mark.extra = restrict_to(mark.extra, [&dot](const Actor& actor) { return actor.node == dot.actor.node; });
 }
 
 }  // namespace atolldb::crdt

@@ -254,7 +254,7 @@ bool KeyState::hides_many(const Collection& collection, size_t packed_from) cons
 
 bool KeyState::clear_items(const Dot& dot, Delta& delta, size_t rows_max) const {
   if (Part* string = stubs_.empty() ? nullptr : find_part(delta, string_row()))
-    for (const Live& stub : stubs_) remove_stub(stub, *string);
+    for (const Live& stub : stubs_) remove_sibling(stub, *string);
   if (has_item_rows_ && clear_spares_layers(*this)) {
     clear_beside_layers(*this, delta);
     return true;

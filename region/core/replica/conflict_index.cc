@@ -196,12 +196,12 @@ void ConflictIndex::look_at_extents(const KeyPlace& at, const crdt::SectionView&
   for (const crdt::Part& part : section.parts)
     if (crdt::is_patch_row(part.name))
       for (const crdt::Live& value : part.live)
-        if (crdt::Patch patch = crdt::Patch::decode(part.name, value);
-            patch.first == patch.from && patch.kind != crdt::Patch::Kind::cut)
+        if (crdt::Patch patch = crdt::Patch::decode(part.name, value); patch.kind != crdt::Patch::Kind::cut)
           writes.push_back(std::move(patch));
   // A slot can have thousands of patches, so a change looks only at those that it overlaps. The fold of the
   // change looks at the whole slot.
   std::set<uint64_t> slots, lost;
+  if (!writes.empty()) slots.insert(crdt::kReachSlot);  // A step of a large merge may have only patches.
   for (const crdt::Part& part : section.parts) {
     if (part.name.tag == crdt::RowTag::extent && (writes.empty() || !crdt::is_patch_row(part.name)))
       slots.insert({crdt::kReachSlot, crdt::slot_in(crdt::without_layer(part.name).id)});
