@@ -208,9 +208,9 @@ bool ExtentLoss::add(uint64_t slot, const ExtentSlot::Version& version) {
     std::tie(record_.loser, record_.hlc) = std::tie(version.dot, version.hlc);
   end_ = std::max(end_, version.extent.end);
   if (slot < kFirstExtentSlot) return true;
-  const auto add_run = [&](size_t offset, BytesView run) {
+  const auto add_run = [&](size_t offset, BytesView bytes) {
     text.append(std::to_string(offset_of_slot(slot) + offset)).append(":");
-    text.append(std::to_string(run.size())).append(":").append(run).append(",");
+    text.append(std::to_string(bytes.size())).append(":").append(bytes).append(",");
   };
   const BitPlane bits = version.extent.bits();
   bits.is_zero() ? add_run(0, {}) : bits.visit_runs(add_run);

@@ -6,7 +6,7 @@ the folds, and knows which string each writer had found.
 """
 import functools
 import sys
-from typing import Dict, FrozenSet, Iterator, List, NamedTuple, Set, Tuple
+from typing import FrozenSet, Iterator, List, NamedTuple, Set, Tuple
 
 from state_graph import Graph, report, require
 
