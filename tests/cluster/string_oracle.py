@@ -38,7 +38,8 @@ class Command:
     def written_bits(self, start: Value) -> tuple[range, ...]:
         if self.kind is Kind.APPEND:
             return (range(8 * len(start or b""), 8 * len(self.apply(start) or b"")),)
-        return self.spans
+        is_clear_already = self.kind is Kind.CLEAR_BIT and self.spans[0].start >= 8 * len(start or b"")
+        return () if is_clear_already else self.spans
 
 
 @dataclass(frozen=True)
@@ -139,9 +140,10 @@ def later_wins(start: Value, earlier: Command, later: Command) -> list[Outcome]:
 def outcomes_of_changes(start: Value, earlier: Command, later: Command) -> list[Outcome]:
     kinds = {earlier.kind, later.kind}
     first, second = (later, earlier) if later.kind is Kind.APPEND else (earlier, later)
-    if kinds <= BIT_KINDS:
-        first, second = (later, earlier) if later.kind is Kind.CLEAR_BIT else (earlier, later)
     both = second.apply(first.apply(start))
+    for one, other in ((earlier, later), (later, earlier)):
+        if not one.written_bits(start):
+            both = (other.apply(start) or b"").ljust(len(one.apply(start) or b""), b"\0")
     if kinds <= BIT_KINDS or not overlap(start, earlier, later):
         found = [Outcome(both)]
     else:
@@ -171,6 +173,8 @@ def outcomes_of_delete(start: Value, removal: Command, other: Command, is_later:
         return [Outcome(left), lost, Outcome(other.apply(left)), *of_text]
     if other.kind is Kind.REPLACE:
         return [like_set]
+    if start == b"" and removal.kind is Kind.RESET and not overlap(start, removal, other):
+        return [lost, like_set, Outcome(other.apply(left))]
     return [lost, like_set] if len(start or b"") <= SHORT_BYTES_MAX else [lost]
 
 

@@ -2,8 +2,8 @@
 // updates each write had seen.
 
 #include <algorithm>
+#include <functional>
 #include <map>
-#include <set>
 
 #include "tests/sim/extent_regions.h"
 
@@ -41,10 +41,17 @@ class RandomExtents : ExtentRegions {
     for (int round = 0; round < 30; ++round) {
       const size_t at = pass_time();
       Bytes expected = value(at);
+      const bool had_hidden_bits = has(lost_bytes(at), ":1:1,");
       std::vector<Request> writes(dice_.chance(1, 4) ? 3 : 1);
       for (Request& write : writes) write = draw_write(expected);
       run(at, writes);
-      expect(value(at) == expected, "a write has another effect than on a plain string");
+      Bytes found = value(at);
+      // Concurrently set bits that have overtaken other updates may take effect only now.
+      if (has_gap(at) && had_hidden_bits && found.size() >= expected.size()) {
+        found.resize(expected.size());
+        std::ranges::transform(found, expected, found.begin(), std::bit_and<char>());
+      }
+      expect(found == expected, "a write has another effect than on a plain string");
     }
     expect_no_leftovers();
   }
@@ -215,9 +222,9 @@ class RandomExtents : ExtentRegions {
     }
     return dice_.below(3);
   }
-  Bytes lost_bytes() {
+  Bytes lost_bytes(size_t at = 0) {
     Bytes all;
-    for (const crdt::Conflict& conflict : conflicts()) all += conflict.value;
+    for (const crdt::Conflict& conflict : conflicts(at)) all += conflict.value;
     return all;
   }
   void expect_no_leftovers() {

@@ -106,16 +106,26 @@ class ExtentRegions {
     for (const crdt::Conflict& one : conflicts(at)) *Stage::trace_to << " | " << brief(one.value);
     *Stage::trace_to << '\n';
   }
+  // Returns whether an update has reached the region before an update that it follows from.
+  bool has_gap(size_t at) const { return !sites_[at].data.clock().covers(sites_[at].past); }
+  // docs/internals/exceptions.md lists the two effects of a cleanup. It may reveal the effect of an update
+  // that it has overtaken, and the TTL of a lost change stops counting when the cleanup removes that change's
+  // head.
   void merge(size_t at, const crdt::Delta& update) {
     Site& site = sites_[at];
-    const auto shown = [&] { return std::pair(value(at), read(of(Op::get), at).number); };
-    const auto before = cleanups_.contains(update.dot()) ? std::optional(shown()) : std::nullopt;
+    site.past.join(pasts_.try_emplace(update.dot(), site.past).first->second);
+    const bool is_checked = cleanups_.contains(update.dot()) && !has_gap(at);
+    const region::Response before = is_checked ? read(of(Op::get), at) : region::Response();
     site.data.apply(update);
     trace(at, update.dot());
-    expect(!before || before == shown(), "a cleanup changes the string or its TTL");
+    if (is_checked) {
+      const region::Response after = read(of(Op::get), at);
+      const bool removes_head = std::ranges::count(update.parts, crdt::string_row(), &crdt::Part::name) > 0;
+      expect(before.value == after.value, "a cleanup changes the string");
+      expect(before.number == after.number || removes_head, "a cleanup changes the TTL");
+    }
     site.clocks.push_back(site.data.clock());
     site.past.insert(update.dot());
-    site.past.join(pasts_.try_emplace(update.dot(), site.past).first->second);
   }
   void publish(size_t at, std::optional<crdt::Delta> delta) {
     if (!delta) return;
