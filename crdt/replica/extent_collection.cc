@@ -35,14 +35,11 @@ class LayerCollection {
     const std::vector<Live>& shown = key_.string().live;
     const auto head =
         std::ranges::find_if(shown, [&mark](const Live& l) { return names_layer(l, mark.layer); });
-    if (head != shown.end() && (has_root || !must_go)) {
-      const ExtentString string(key_, *head);
-      const bool has_patches = has_root ? !string.overlay().empty() : has_surviving_bits(key_, mark.layer);
-      // Such an extension would also unite two lives of the key, which must not both have been folded.
-      if (has_patches && !string.base().layers().empty())
-        return allowed_.folds && !allowed_.is_disk_full && expired_.empty() && fold(*head, string);
-    }
     if (head != shown.end() && has_root) {
+      // Such an extension would also unite two lives of the key, which must not both have been folded.
+      if (const ExtentString string(key_, *head); !string.overlay().empty())
+        return allowed_.folds && !allowed_.is_disk_full && expired_.empty() && !awaits_delete(string) &&
+               fold(*head, string);
       if (is_due) delta_.parts.push_back(mark.removal());
     } else if (is_patched && is_due && mark.items == 0) {
       // A portion must not overtake the delete, whose dot is unknown. This mark is stable only after the
@@ -58,6 +55,14 @@ class LayerCollection {
 
  private:
   using State = LayerMark::State;
+
+  // A rootless layer keeps its mark until all regions have the delete. Until then a region may clear a
+  // surviving bit in that layer, which would not count against the folded bit.
+  bool awaits_delete(const ExtentString& string) const {
+    return std::ranges::any_of(string.rootless_layers(), [this](uint64_t layer) {
+      return !key_.stored(crdt::mark_row(layer)).live.empty();
+    });
+  }
 
   // A family can have several marks. The cursor belongs to the family that reads show.
   bool fold(const Live& head, const ExtentString& string) {

@@ -122,13 +122,24 @@ void PatchWriter::finish(const KeyState& key, const ExtentString& string, uint64
                          Delta& delta) {
   const Overlay& overlay = string.overlay();
   const Dot dot = delta.dot();
-  Bytes seen;
-  Writer writer(seen);
-  write_packed(writer,
-               restrict_to(key.clock(), [&dot](const Actor& actor) { return actor.node != dot.actor.node; }));
+  DotSet known =
+      restrict_to(key.clock(), [&dot](const Actor& actor) { return actor.node != dot.actor.node; });
   const auto follow = [this](Hlc stamp) { next_stamp_ = std::max(next_stamp_, Hlc{stamp.value + 1}); };
   next_stamp_ = hlc;
   follow(string.base().stamp());
+  // No read has shown a range that has overtaken its root, so a write of its bytes is concurrent with it.
+  if (!key.rootless_layers().empty()) {
+    const Overlay early(key, key.rootless_layers(), {}, 0, 0);
+    for (const auto& [range, write] : writes_)
+      early.visit_between(write.from, write.to, [&](Patch&& unseen) {
+        if (!unseen.is_bit()) known.erase(unseen.dot);
+        follow(unseen.stamp);
+        return true;
+      });
+  }
+  Bytes seen;
+  Writer writer(seen);
+  write_packed(writer, known);
   std::map<Hlc, Patch*> in_order;
   for (auto& [range, write] : writes_) in_order[write.stamp] = &write;
   LostPatches lost;

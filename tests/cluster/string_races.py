@@ -58,7 +58,7 @@ def stored_pieces(cluster: Cluster, key: str) -> list[dict[str, int]]:
 def has_unfolded_changes(cluster: Cluster, key: str) -> bool:
     """Bits that have survived a delete have no pieces to be folded into."""
     with Client(cluster.port("eu-1")) as client:
-        return any(pieces["changes"] > (0 if pieces["count"] else insist(client, "BITCOUNT", key))
+        return any(pieces["changes"] not in (0, 0 if pieces["count"] else insist(client, "BITCOUNT", key))
                    for pieces in stored_pieces(cluster, key))
 
 

@@ -332,7 +332,7 @@ class StringsFrom06(ClusterTest):
     def test_strings_read_the_same_and_can_be_changed_throughout_g14(self) -> None:
         release = os.environ.get("ATOLL_RELEASE_0_6") or build_release(RELEASE_0_6)
         # Only the release lists equal values as a conflict.
-        races = [race for race in all_races() if not race.earlier.kind is race.later.kind is Kind.INCREMENT]
+        races = [race for race in all_races() if {race.earlier.kind, race.later.kind} != {Kind.INCREMENT}]
         self.cluster = self.enterContext(Cluster(regions="eu,us,ap", nodes=1, partitions=4, program=release))
         self.dice, keys = random.Random(1), [race.key for race in races]
         eu, us = self.connect("eu-1"), self.connect("us-1")

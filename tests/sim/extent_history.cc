@@ -122,6 +122,13 @@ class ExtentHistory : ExtentRegions {
     run(2, {of(Op::append, "er")});
     expect(value(2) == "older", "a write beside an early head expires at once");
   }
+  void range_overtakes_root() {
+    overtaking({}, range(9000, "first"), range(5000, "unseen"));
+    run(2, {range(5000, "latest")});
+    settle();
+    expect(value().substr(5000, 6) == "latest" && is_in_conflict("unseen"),
+           "a write replaces a range that its region has never shown");
+  }
   void write_meets_padding() {
     for (const Request& write : {range(5010, "?"), bit(40'080), of(Op::append, "end")}) {
       overtaking({of(Op::del), of(Op::append, base_)}, of(Op::append, "late"), range(9000, "!"));
@@ -420,7 +427,8 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::costs_stay_small,
                                 &H::rewrites_stay_small,
                                 &H::one_region_writes_in_place,
-                                &H::older_nodes_get_whole_strings};
+                                &H::older_nodes_get_whole_strings,
+                                &H::range_overtakes_root};
   return what_fails([&] {
     seed - 1 < kStories.size() ? (ExtentHistory(seed).*kStories.at(seed - 1))()
                                : run_random_extent_history(seed);

@@ -108,7 +108,7 @@ class ExtentRegions {
   }
   // Returns whether an update has reached the region before an update that it follows from.
   bool has_gap(size_t at) const { return !sites_[at].data.clock().covers(sites_[at].past); }
-  // docs/internals/exceptions.md lists the two effects of a cleanup. It may reveal the effect of an update
+  // docs/internals/exceptions.md lists two effects of a cleanup. It may reveal the effect of an update
   // that it has overtaken, and the TTL of a lost change stops counting when the cleanup removes that change's
   // head.
   void merge(size_t at, const crdt::Delta& update) {
@@ -119,8 +119,14 @@ class ExtentRegions {
     site.data.apply(update);
     trace(at, update.dot());
     if (is_checked) {
-      const region::Response after = read(of(Op::get), at);
+      region::Response after = read(of(Op::get), at);
       const bool removes_head = std::ranges::count(update.parts, crdt::string_row(), &crdt::Part::name) > 0;
+      // If a delete has overtaken a root, the cleanup removes that root, and with it a bitmap's last zeros.
+      const auto is_root = [](const crdt::Part& part) {
+        return part.name == crdt::root_row(crdt::slot_in(part.name.id));
+      };
+      if (std::ranges::any_of(update.parts, is_root))
+        after.value.resize(std::max(after.value.size(), before.value.size()));
       expect(before.value == after.value, "a cleanup changes the string");
       expect(before.number == after.number || removes_head, "a cleanup changes the TTL");
     }

@@ -21,11 +21,13 @@ using region::Outcome;
 using region::Request;
 using region::Response;
 
-size_t count_extent_rows(World& world, uint32_t machine, const Bytes& key) {
+size_t count_extent_rows(World& world, uint32_t machine, const Bytes& key, bool counts_patches = true) {
   size_t count = 0;
   world.walk_rows(machine, [&](BytesView row_key, BytesView) {
     const auto parts = crdt::parse_row_key(row_key);
-    if (parts && parts->key.bytes() == key && is_extent_row(row_key)) ++count;
+    if (parts && parts->key.bytes() == key && is_extent_row(row_key) &&
+        (counts_patches || !crdt::is_patch_row(parts->name)))
+      ++count;
   });
   return count;
 }
@@ -239,8 +241,9 @@ class ExtentStory {
     const Bytes value = read(at, {.op = Op::get, .key = bitmap.key}).value;
     const std::vector<region::ConflictEntry> found = conflicts(bitmap.key, at);
     const bool has_whole = std::ranges::count(found, crdt::Type::none, &region::ConflictEntry::item_of) > 0;
-    // A delete lists the bits that a later bit has overtaken on their way to a third region.
-    const bool may_list = &bitmap == &brief_ || (&bitmap == &counted_ && plan_.world.regions > 2);
+    // A delete lists the bits that a later bit has overtaken.
+    const bool may_list = &bitmap == &brief_ || (&bitmap == &counted_ &&
+                                                 (plan_.world.regions > 2 || plan_.world.network.datagrams));
     expect(found.empty() || has_whole || may_list, "the bits of " + bitmap.key + " conflict");
     expect(
         &bitmap != &saved_ || has_whole || value.empty() || (value.size() >= kSavedBytes && value[4096] != 0),
@@ -314,9 +317,11 @@ class ExtentStory {
     for (const Bytes& key : keys) read(0, {.op = Op::del, .key = key});
     for (uint32_t machine = 0; machine < world_.machines(); ++machine)
       for (const Bytes& key : keys) {
+        // A change that a later change of its own node has overtaken may stay in place as a listed loss.
+        const bool counts_patches = !plan_.world.network.datagrams || conflicts(key, 0).empty();
         const auto is_clean = [&] {
           return !world_.running(machine) || !world_.belongs(machine) ||
-                 count_extent_rows(world_, machine, key) == 0;
+                 count_extent_rows(world_, machine, key, counts_patches) == 0;
         };
         expect(world_.run_until(is_clean, kCollectedWithin, Duration::seconds(2)),
                world_.name(machine) + " keeps extents of the deleted key " + key);

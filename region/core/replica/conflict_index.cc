@@ -214,6 +214,13 @@ void ConflictIndex::look_at_extents(const KeyPlace& at, const crdt::SectionView&
   const crdt::KeyState key(data_, section.key, crdt::KeyState::to_read);
   const crdt::ExtentLosses losses(key);
   for (const crdt::Patch& write : writes) losses.add_places_near(write, lost);
+  // The patches that have overtaken their root count from now on.
+  const auto adds_root = [](const crdt::Part& part) {
+    return part.name == crdt::root_row(crdt::slot_in(part.name.id)) && !part.live.empty();
+  };
+  if (std::ranges::any_of(section.parts, adds_root))
+    for (auto place = losses.place_after(crdt::kReachSlot); place; place = losses.place_after(*place))
+      slots.insert(*place);
   slots.insert(lost.begin(), lost.end());
   for (const uint64_t slot : slots) {
     const bool has_loss = lost.contains(slot) || losses.has_any_at(slot);
