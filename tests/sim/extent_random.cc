@@ -98,9 +98,12 @@ class RandomExtents : ExtentRegions {
     std::vector<Range> ranges;
     for (int round = 0; round < 24; ++round) {
       const size_t at = pass_time(), first = (dice_.chance(1, 3) ? 4990 : 1000) + 10 * dice_.below(5);
-      const Range& one = ranges.emplace_back(Range{
+      Range& one = ranges.emplace_back(Range{
           first, Bytes(dice_.chance(1, 8) ? 2500 : 10 + 10 * dice_.below(2), static_cast<char>(128 + round)),
           sites_[at].next, sites_[at].data.clock(), sites_[at].past});
+      // A range that has overtaken the string's first change is hidden, and so has not been seen.
+      for (const Bytes hidden = has_gap(at) ? lost_bytes(at) : Bytes(); const Range& earlier : ranges)
+        if (has(hidden, earlier.text)) one.seen.erase(earlier.dot);
       const Bytes expected = one.applied_to(value(at));
       run(at, {range(one.first, one.text)});
       expect(value(at) == expected, "SETRANGE has another effect than on a plain string");
@@ -234,7 +237,9 @@ class RandomExtents : ExtentRegions {
       for (const crdt::Conflict& conflict : conflicts()) drop(0, conflict);
       settle();
     }
-    expect(!read(of(Op::type)).found && extent_rows() == 0, "a deleted string leaves rows");
+    expect(!read(of(Op::type)).found, "a deleted string shows");
+    for (const auto& [row_key, row] : sites_[0].rows.rows)
+      expect(!is_extent_row(row_key), "a deleted string leaves the row " + brief(row_key));
   }
 
   // Only the writes that follow from a visible write may hide parts of it.

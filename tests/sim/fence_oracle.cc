@@ -2,13 +2,19 @@
 
 #include <algorithm>
 
+#include "crdt/rows/extent_ids.h"
+
 namespace atolldb::sim {
 
 void FenceOracle::note(const World& world, const Update& update, const std::vector<crdt::Part>& parts) {
-  Entry entry{.update = &update, .may_know = {update.dot}};
+  const bool is_change = std::ranges::any_of(
+      parts, [](const crdt::Part& part) { return crdt::is_patch_row(part.name) && !part.live.empty(); });
+  Entry entry{.update = &update, .changes_in_place = is_change, .may_know = {update.dot}};
   for (const crdt::Part& part : parts) {
     entry.clears |= part.name == crdt::header_row();
     entry.adds_value |= part.name == crdt::string_row() && crdt::find(part.live, update.dot) != nullptr;
+    entry.drops_layers |= entry.clears || (entry.adds_value && !is_change) ||
+                          (part.name == crdt::root_row(crdt::slot_in(part.name.id)) && part.live.empty());
     entry.wins |= std::ranges::count(part.fences, update.dot, &crdt::Fence::dot) > 0;
   }
   const bool has_rows_ahead = world.facts().ahead(update.machine, update.partition) ||
@@ -39,7 +45,10 @@ bool FenceOracle::must_stay(const Dot& dot) const {
   return std::ranges::none_of(entries_, [&](const auto& one) {
     const Entry& other = one.second;
     if (one.first == dot || !other.holds()) return false;
-    return (other.wins && !writer->second.update->seen.contains(one.first)) ||
+    // A change of a long string goes to the journal if a concurrent write replaces the string (rule 84).
+    const bool replaces =
+        writer->second.changes_in_place && (other.adds_value || other.clears) && other.drops_layers;
+    return ((other.wins || replaces) && !writer->second.update->seen.contains(one.first)) ||
            ((other.adds_value || other.clears) && other.may_know.contains(dot));
   });
 }

@@ -26,7 +26,7 @@ class FenceOracle {
  private:
   struct Entry {
     const Update* update = nullptr;
-    bool adds_value = false, clears = false, wins = false;
+    bool adds_value = false, clears = false, wins = false, changes_in_place = false, drops_layers = false;
     std::set<Dot> may_know;  // An update also tells its receivers about the updates that it has overtaken.
 
     bool holds() const { return update->kind != UpdateKind::superseded; }
