@@ -4,8 +4,7 @@
 
 #include <map>
 
-#include "crdt/bits/extent.h"
-#include "crdt/deltas/piece.h"
+#include "crdt/deltas/extent_items.h"
 
 namespace atolldb::resp {
 
