@@ -122,7 +122,10 @@ BytesView WanPort::borrow(PartitionId partition, const storage::Outbox::Entry& e
   const region::Partition& held = *node_.peek(partition);
   if (entry.bytes < node_.state().clears.huge_bytes_min) return held.backlog.find_recent(entry);
   if (!held.data().is_half_merged()) return {};
+  node_.state().host.release_memory();  // The checkpoint has just freed its copy of the update.
   const auto sendable = held.backlog.borrow(entry);
+  // Otherwise read_stamp() would read the update again while its frame is being sent.
+  if (sendable) huge_stamps_[partition] = {entry.at, sendable->record.stamp};
   return sendable && sendable->is_borrowed() ? sendable->record.delta : BytesView();
 }
 
