@@ -24,7 +24,9 @@ void set_saved_bits(const PieceItem& item, ExtentWriter& string) {
   for (size_t at = 0; at < kExtentBytes; ++at)
     for (unsigned bit = 0, missing = static_cast<uint8_t>(saved.bytes()[at] & ~present[at]);
          missing != 0 && bit < 8; ++bit)
-      if ((missing & (0x80U >> bit)) != 0) string.set_bit(8 * (offset + at) + bit, true);
+      if ((missing & (0x80U >> bit)) != 0)
+        string.write_bits(Patch::Kind::range, 8 * (offset + at) + bit, 8 * (offset + at) + bit + 1,
+                          BytesView(saved.bytes().data() + at, 1));
 }
 
 bool is_whole_string(const PutBack& put) {
@@ -58,7 +60,6 @@ std::optional<Mutation> put_back_bits(Replica& replica, const PutBack& put, Hlc 
   const std::optional<ExtentString> present = ExtentString::shown_by(key);
   const Hlc latest = begins ? stamp : std::max(stamp, winning_head(key.string())->hlc);
   ExtentWriter string(key, dot, latest);
-  if (!begins && !string.check_arrived()) return std::nullopt;
   if (begins) string.convert({}, Hlc());
   for (const PieceItem& item : saved.items) {
     const uint64_t end = is_length_item(item) ? length_in(item) : end_of_item(item);

@@ -65,12 +65,15 @@ struct Live {
   bool timed = false;
   // True for an expired member or sibling that a write has replaced, and that stays only as a timer's anchor.
   // No timer extends it. A delta carries such a value under the value's own dot.
-  // On a field timer, the flag means that the timer is closed (see TimerScope).
+  // On a field timer, the flag means that the timer is closed (see TimerScope). On a head, it marks a stub
+  // (extent_ids.h).
   bool superseded = false;
   ScoreBound bound = ScoreBound::none;
   // A field stores each HEXPIRE or HPERSIST like a sibling, which no reader sees (field_ttls.h).
   bool is_field_timer = false;
   ValueForm form = ValueForm::whole;
+  // The string is a copy of a counter's sum. An equal concurrent copy may stand for other increments.
+  bool is_copied_sum = false;
   Hlc hlc;                     // of a sibling
   Bytes value;                 // of a sibling
   uint64_t started = 0;        // of a total: the counter it started at

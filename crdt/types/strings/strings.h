@@ -25,14 +25,13 @@ inline bool has_heads(const KeyState& key) { return std::ranges::any_of(key.stri
 // Returns whether a write that reaches up to `end` converts this value. A HyperLogLog stays whole as long as
 // it fits.
 bool needs_extents(BytesView value, uint64_t end);
-// Makes the key's writer convert the value, unless the value is in extents. Errc::wrong_type, Errc::overflow,
-// and Errc::unavailable as for a read, because the write would copy the padding.
+// Makes the key's writer convert the value, unless the value is in extents. Errc::wrong_type, Errc::overflow.
 Status open_in_extents(const KeyState& key, ExtentWriter& writer);
 // Returns the value as read() does, or an empty string for an absent key. Errc::wrong_type.
 Result<Bytes> take_value(KeyState& key);
 
 // Whether `l` is another sibling with the winner's bytes. Their TTLs may differ. Strings in extents are not
-// compared, because that would read all their rows.
+// compared, because that would read all their rows. A copy of a counter repeats nothing.
 bool repeats_winner(const Register& shown, const Live& l);
 // If the winning sibling is a HyperLogLog, the key's value is the union of all siblings that are HyperLogLogs
 // (docs/internals/replication.md, rule 53). These siblings are no conflict, and neither are the heads of the

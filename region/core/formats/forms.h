@@ -81,6 +81,8 @@ enum class Feature : uint8_t {
   streamed_syncs = 16,         // A sync keeps several chunks in flight (rule 94).
   database_settings = 16,      // A database can be a cache, and its deletes can win (rules 106 and 107).
   exact_backups = 16,          // Dumps and the change feed give backups every value with its expiry time.
+  string_patches = 16,         // With several regions, a change of a string in extents is a patch (rule 84).
+  copied_sums = 16,            // A copy of a counter has a mark, so that it conflicts with an equal copy.
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

@@ -36,12 +36,12 @@ std::optional<Backlog::Sendable> Backlog::borrow(const Entry& entry) const {
   std::optional<Sendable> out = read(entry);
   if (!out || out->record.delta.size() < node_.clears.huge_bytes_min || out->outcome) return out;
   const ConditionalWrites::Pending* pending = conditional_.find_pending(entry.dot);
-  const Bytes* held = pending != nullptr ? &pending->delta : data_.unfinished_merge().update.get();
+  const SharedBytes held = pending != nullptr ? pending->delta : data_.unfinished_merge().update;
   DeltaRecord& record = out->record;
-  if (held == nullptr || *held != record.delta || !record.sum_before.empty()) return out;
+  if (BytesView(held) != record.delta || !record.sum_before.empty()) return out;
   out->request_id = std::make_unique<Bytes>(record.request_id);
   record.request_id = *out->request_id;
-  record.delta = *held;
+  record.delta = held;
   Bytes().swap(out->record_bytes);
   return out;
 }
@@ -120,6 +120,9 @@ std::optional<uint64_t> Backlog::oldest_ms(const crdt::DotSet& among) const {
     const Entry entry = at(sequence);
     if (!among.contains(entry.dot)) continue;
     if (noted && entry.bytes >= node_.clears.huge_bytes_min) break;  // Reading would copy the update.
+    // A new huge update is missing in `ages` for at most a second.
+    const HugeUpdate::Logged* huge = work_.huge_update.find(node_.now.monotonic);
+    if (huge != nullptr && huge->at == entry.at) return node_.data_time_ms();
     const auto stamp = read_stamp(entry);
     if (!stamp) break;
     const uint64_t logged_ms = stamp->wall_ms();

@@ -238,6 +238,7 @@ int run_status(const Globals& globals) {
                       {"races", diagnosis::recent_races(nodes)},
                       {"conflicts_open", diagnosis::open_conflicts(nodes)},
                       {"other_cluster", ask_other_cluster(topology)},
+                      {"conflicts_lost", diagnosis::lost_conflicts(nodes)},
                       {"nodes", nodes}}
                      .dump()
               << "\n";
