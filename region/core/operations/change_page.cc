@@ -490,8 +490,9 @@ void rewind_expiries(FeedCursor::Expiries& at, const crdt::Replica& data, bool h
 
 // Returns whether none of the updates that earlier pages have shown can be a filler beneath a floor.
 bool has_all_shown(const Partition& partition, const FeedCursor& cursor) {
-  const crdt::DotSet shown =
-      crdt::join(crdt::minus(cursor.done, crdt::floors_of(cursor.done)), cursor.interrupted);
+  if (canary("feed_vouches_for_fillers")) return true;
+  crdt::DotSet shown = crdt::minus(cursor.done, crdt::floors_of(cursor.done));
+  if (!canary("feed_vouches_for_done_only")) shown.join(cursor.interrupted);
   return partition.changes.folded().covers(crdt::beneath(shown, crdt::floors_of(partition.data().clock())));
 }
 
