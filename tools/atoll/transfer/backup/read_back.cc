@@ -213,8 +213,8 @@ void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
     next_->note_values(piece, item, expired_by_ms);
     next_->bytes += item.name.size() + value_bytes(item);
     if (!is_shown || expiry_of(piece, item, 0).end_ms() <= expired_by_ms) continue;
-    if (sums_time_ms_ && duty != Duty::content && piece.kind < crdt::Piece::Kind::list)
-      next_->note_number(item, *sums_time_ms_);
+    if (summed_[piece.key.database()] && duty != Duty::content && piece.kind < crdt::Piece::Kind::list)
+      next_->note_number(item, sums_time_ms_);
     if (duty == Duty::items && piece.kind == crdt::Piece::Kind::string &&
         crdt::is_sketch(item.values.front().value))
       next_->sketch = item.values.front().value;

@@ -42,8 +42,11 @@ class ReadBack {
 
   ReadBack(const Cluster& cluster, Selection selection);
 
-  // From now on, counters must include their saved numbers. `time_ms` is that of the put-backs.
-  void check_counters(uint64_t time_ms) { sums_time_ms_ = time_ms; }
+  // The counters of these databases must include their saved numbers. `time_ms` is that of the put-backs.
+  void check_counters(DatabaseSet databases, uint64_t time_ms) {
+    summed_ = databases;
+    sums_time_ms_ = time_ms;
+  }
   // Must be called before the restore looks at the cluster's keys.
   Status begin();
   // The restore has made an update.
@@ -88,7 +91,8 @@ class ReadBack {
   size_t keys_ = 0, items_ = 0, bytes_ = 0;  // in flight
   uint64_t nodes_ahead_ms_ = 0;              // of this machine's clock
   uint64_t lead_ms_ = 0;                     // see Cluster::Time
-  std::optional<uint64_t> sums_time_ms_;
+  DatabaseSet summed_;
+  uint64_t sums_time_ms_ = 0;
   Counts counts_;
   Spool different_, failed_;
 };

@@ -56,7 +56,6 @@ class Restore {
   // Does everything that comes before the first write.
   Status prepare() {
     Status status = check_restore_target(arguments_, cluster_, header());
-    if (status) status = check_map();
     if (status) status = check_lost_names();
     if (status) status = fix_time();
     if (status && arguments_.with_users) status = plan_users();
@@ -161,17 +160,11 @@ class Restore {
   const Header& header() const { return chain_.newest().envelope().header; }
   bool is_same_cluster() const { return header().cluster_id == cluster_.topology().digest; }
   // A saved context names increments of the saved key. It says nothing about a key in another database.
-  bool restores_same_keys() const { return is_same_cluster() && moves_.empty(); }
-
-  Status check_map() const {
-    if (!is_same_cluster() || moves_.empty()) return ok();
-    for (uint8_t database = 0; database < kDatabases; ++database)
-      if (selection_.has_database(database) && arguments_.map.target_of(database) == database)
-        return {Errc::invalid,
-                "--database: found database " + std::to_string(database) +
-                    ", which returns to its own place, together with a copy" + moves_ +
-                    ". The two merge counters differently, so run a separate restore for each"};
-    return ok();
+  DatabaseSet find_own_databases() const {
+    DatabaseSet own;
+    for (uint8_t database = 0; is_same_cluster() && database < kDatabases; ++database)
+      own[database] = selection_.has_database(database) && arguments_.map.target_of(database) == database;
+    return own;
   }
 
   Status visit_selected(Line&& line, const LineVisitor& visit) const {
@@ -228,7 +221,8 @@ class Restore {
     KeyCounter all;
     const LineVisitor add_selected = as_written([&](Line&& line) {
       if (survey_.add(line)) meter.count_key();
-      if (restores_same_keys() && line.is_restorable()) increments_of(line.piece.key).add(line.piece);
+      if (own_databases_[line.piece.key.database()] && line.is_restorable())
+        increments_of(line.piece.key).add(line.piece);
       if (plan_) plan_->add_of_backup(line);
       meter.advance_to(line.piece.hash);
       return ok();
@@ -308,7 +302,7 @@ class Restore {
 
   const char* fate_of_different_keys() const {
     if (arguments_.replace) return "will be replaced";
-    return restores_same_keys() || arguments_.rebuilt
+    return own_databases_.any() || arguments_.rebuilt
                ? "keep their values, and get missing members, fields, items and counts back"
                : "keep their values, and get missing members, fields and items back";
   }
@@ -358,10 +352,10 @@ class Restore {
   Result<Tally> write() {
     Meter meter("restoring", arguments_.rate);
     const uint64_t time_ms = std::min(header().began_ms, wall_now_ms());
-    if (restores_same_keys()) read_back_.check_counters(time_ms);
+    read_back_.check_counters(own_databases_, time_ms);
     Loader loader(cluster_,
                   {arguments_.replace,
-                   restores_same_keys(),
+                   own_databases_,
                    token_,
                    time_ms,
                    {},
@@ -454,6 +448,7 @@ class Restore {
   const Selection in_cluster_ = arguments_.map.in_target(selection_);
   const std::vector<Bytes> prefixes_ = selection_.prefixes();
   const std::string moves_ = arguments_.map.text(selection_);
+  const DatabaseSet own_databases_ = find_own_databases();
   uint64_t began_ms_ = wall_now_ms();
   Survey survey_{cluster_};
   std::map<Bytes, SavedIncrements> increments_;  // by prefix

@@ -101,8 +101,9 @@ Loader::Loader(const Cluster& cluster, Options options, Meter& meter)
 
 PutBackMode Loader::adding_mode(const Job& job) const {
   if (job.numbered > 0) return PutBackMode::same_list;
-  return options_.trusts_contexts || options_.is_rebuilt ? PutBackMode::beneath_increments
-                                                         : PutBackMode::missing;
+  return options_.trusts_contexts[job.put.piece.key.database()] || options_.is_rebuilt
+             ? PutBackMode::beneath_increments
+             : PutBackMode::missing;
 }
 
 Status Loader::put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items) {
@@ -163,15 +164,15 @@ Status Loader::put_now(crdt::Piece&& piece, std::vector<crdt::PieceItem> context
   const auto job = std::make_shared<Job>();
   const bool continues = last_ && last_->put.piece.key == piece.key;
   job->numbered = number_items(piece, continues ? last_->numbered : 0);
-  job->put = {std::move(piece), options_.replaces ? PutBackMode::replace : adding_mode(*job),
-              options_.time_ms, std::move(context_items)};
+  job->put = {std::move(piece), PutBackMode::replace, options_.time_ms, std::move(context_items)};
+  if (!options_.replaces) job->put.mode = adding_mode(*job);
   job->rows = job->put.piece.items.size();
   job->bytes = job->put.piece.key.size();
   job->size_min = (continues ? last_->size_min : 0) + count_lasting_items(job->put.piece);
   for (const crdt::PieceItem& item : job->put.context_items) job->bytes += value_bytes(item);
   job->newest_ms = continues ? last_->newest_ms : options_.time_ms;
   for (crdt::PieceItem& item : job->put.piece.items) {
-    if (!options_.trusts_contexts) item.context.clear();
+    if (!options_.trusts_contexts[job->put.piece.key.database()]) item.context.clear();
     repair_stamps(item.values, options_.time_ms, stamp_ms_max_);
     for (const crdt::PieceValue& value : item.values)
       job->newest_ms = std::max(job->newest_ms, crdt::Hlc{value.stamp}.wall_ms());

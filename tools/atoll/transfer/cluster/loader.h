@@ -15,6 +15,7 @@
 #include "tools/atoll/connect/calls.h"
 #include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/transfer/cluster/meter.h"
+#include "tools/atoll/transfer/files/selection.h"
 
 namespace atolldb::tools::backup {
 
@@ -36,8 +37,9 @@ class Loader {
  public:
   struct Options {
     bool replaces = false;  // Each key gets exactly the content of its pieces.
-    // The pieces come from a verified backup of this cluster, so their numbers go beneath later increments.
-    bool trusts_contexts = false;
+    // In these databases, the pieces come from a verified backup of the same keys of this cluster, so their
+    // numbers go beneath later increments.
+    DatabaseSet trusts_contexts = {};
     Bytes token;           // The backup's session token, for which pieces with a context wait.
     uint64_t time_ms = 0;  // The timestamp of values that have none.
     // For a caller that writes keys again and again. It learns of each attempt that has had no answer, and
