@@ -17,10 +17,11 @@ from cluster import ATOLL, LONG_RUN, Cluster, insist, long_only, main, wait_unti
 from continuous_backup_test import now_ms, text_of
 from encrypted_backup_test import EncryptedTest
 from resp_client import Client, Error
+from string_races import losing_values
 from upgrade_test import RELEASE_0_6, build_release
 
 GOLDEN = Path(__file__).parent.parent / "tools/golden/exact"
-TYPES = ["string", "counter", "long", "bitmap", "sketch", "set", "hash", "zset", "list", "stream"]
+TYPES = ["string", "counter", "long", "log", "bitmap", "sketch", "set", "hash", "zset", "list", "stream"]
 Words = tuple[Any, ...]
 REPLACE_LIST = "redis.call('DEL', KEYS[1]) return redis.call('RPUSH', KEYS[1], unpack(ARGV))"
 
@@ -33,6 +34,8 @@ def draw_write(dice: random.Random, key: str, kind: str, times: list[int]) -> Wo
         "counter": [("INCRBY", key, number), ("INCRBY", key, 7), ("SET", key, number, "PXAT", end),
                     ("SET", key, number), ("INCRBYFLOAT", key, "0.5")],
         "long": [("SETRANGE", key, 5000 + number % 3000, value), ("SET", key, value, "PXAT", end)],
+        "log": [("SET", key, f"{value:.>5000}"), ("APPEND", key, f"{value:.>5000}"), ("APPEND", key, value),
+                ("BITFIELD", key, "INCRBY", "u16", 8190, number)],
         "bitmap": [("SETBIT", key, number % 99, 1), ("SETBIT", key, number % 50_000, 1)],
         "sketch": [("PFADD", key, value)],
         "set": [("SADD", key, name, value), ("SADD", key, value), ("SREM", key, name)],
@@ -222,6 +225,34 @@ class Stories(ExactTest):
             self.assertEqual((self.put_back("full")["written"], self.eu.call("XLEN", "stream")), (0, 2))
         self.eu.call("SET", "types", "newer")
         self.assertEqual(self.put_back("full")["written"], 0)
+
+    def test_bitmaps_unite_and_equal_values_keep_their_conflicts_and_ttls(self) -> None:
+        self.begin_two_regions()
+        self.eu.call("SET", "ballast", random.Random(1).randbytes(1 << 20))
+        self.save("feed")
+        end_ms, text, zeros = now_ms() + 3000, "." * 600_000, bytes(5000)
+        copy: list[Words] = [("INCRBY", "count", 5), ("RENAME", "count", "copied")]
+        self.conflict(
+            [*copy, ("SET", "start", text, "PXAT", end_ms), ("APPEND", "start", "x"), ("SET", "equal", text + "x"),
+             ("SET", "prepared", zeros), ("SETBIT", "prepared", 1, 1), ("BITFIELD", "field", "SET", "u8", 50_000, 1),
+             *(("SETBIT", "wide", n * 8192, 1) for n in range(2500))],
+            [*copy, ("SET", "start", text), ("SET", "equal", text), ("APPEND", "equal", "x")])
+        self.save("feed")
+        self.eu.call("FLUSHALL")
+        pipeline(self.eu, [("SET", "prepared", zeros), ("BITFIELD", "field", "SET", "u8", 50_000, 2)])
+        self.settle()
+        self.cluster.cut("eu", "us")
+        pipeline(self.us, [("SETBIT", "wide", 1, 1), ("SETBIT", "prepared", 2, 1)])
+        self.put_back("feed")
+        self.cluster.heal()
+        self.settle()
+        self.await_expiry(end_ms)
+        self.assertEqual(pipeline(self.eu, [("BITCOUNT", "wide"), ("BITCOUNT", "prepared"), ("STRLEN", "start"),
+                                            ("BITFIELD", "field", "GET", "u8", 50_000)]), [2501, 2, len(text), [2]])
+        self.assertEqual(set(losing_values(self.eu)), {"copied", "equal"})
+        self.assertEqual(self.put_back("feed")["written"], 0)
+        self.put_back("feed", "--replace")
+        self.assertEqual(pipeline(self.eu, [("BITCOUNT", "wide"), ("BITCOUNT", "prepared")]), [2500, 1])
 
     @long_only
     def test_siblings_beyond_one_piece_come_back_from_the_feed(self) -> None:

@@ -142,7 +142,7 @@ scale_dep = declare_dependency(link_with: scale_lib, dependencies: [sim_dep])
 atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
-sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'extents_test.cc', 'facts_test.cc', 'failovers_test.cc', 'folding_test.cc', 'groups_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'replicas_test.cc', 'scenario_test.cc',
+sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'extents_test.cc', 'facts_test.cc', 'failovers_test.cc', 'folding_test.cc', 'groups_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'replicas_test.cc', 'saved_strings_test.cc', 'scenario_test.cc',
   'scripts_test.cc', 'seeds_test.cc', 'starvation_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [pch['core'], scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
@@ -159,6 +159,7 @@ test('simulator: healing, more seeds', sim_test, args: '[healing-seeds]', suite:
 test('simulator: groups', sim_test, args: only_file + '[#groups_test]', suite: ['sim'], timeout: 120)
 test('simulator: extents', sim_test, args: only_file + '[#extents_test]~[extent-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: extents, more seeds', sim_test, args: '[extent-seeds]', suite: ['long'], timeout: 900)
+test('simulator: saved strings', sim_test, args: only_file + '[#saved_strings_test]', suite: ['sim'], timeout: 120)
 test('simulator: lists', sim_test, args: only_file + '[#lists_test]', suite: ['sim'], timeout: 120)
 test('simulator: backups', sim_test, args: only_file + '[#backup_test]~[many-backups]', suite: ['sim'], timeout: 120)
 test('simulator: backups, more seeds', sim_test, args: '[many-backups]', suite: ['long'], timeout: 900)

@@ -11,7 +11,6 @@
 #include "crdt/replica/mutation.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
-#include "crdt/replica/saved_bitmap.h"
 #include "crdt/replica/saved_item.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
@@ -425,7 +424,7 @@ class ChangeWalk {
   Change& begin_change(Change::Kind kind, const crdt::KeyState& key) {
     Change& change = begin_change(kind, key.name());
     change.piece.kind = static_cast<crdt::Piece::Kind>(form_of(key));
-    change.piece.until_ms = crdt::to_piece_time(key.deadline());
+    change.piece.until_ms = crdt::to_piece_time(is_exact_ ? crdt::deadline_to_save(key) : key.deadline());
     change.piece.is_bitmap = is_exact_ && crdt::shows_bitmap(key);
     return change;
   }
