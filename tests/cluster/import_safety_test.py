@@ -108,6 +108,25 @@ class Limits(OneNode):
         self.assertEqual(follower.process.poll(), 0, follower.said)
         self.assertFalse(cuts_over.is_set())
 
+    def test_evictions_hide_no_client_that_deletes_during_the_cut_over(self) -> None:
+        def delete_at_scan(data: bytes) -> bytes:
+            if b"MATCH" in data and cuts_over.is_set():
+                cuts_over.clear()
+                # The import never sees the evicted key.
+                server.run(("MULTI",), ("SETRANGE", "page", 8 << 20, "x"), ("EXPIRE", "page", 3600), ("DEL", "key:1"),
+                           ("EXEC",))
+            return data
+
+        server, cuts_over = self.redis("--maxmemory-policy", "volatile-ttl", "--maxmemory", "5mb"), threading.Event()
+        for words, text in ((), "no cut-over"), (("--prefix", "key:"), "no client still deletes"):
+            self.flush()
+            server.run(*fill(5))
+            follower = self.following(Proxy(self, server.port, delete_at_scan).url, *words)
+            cuts_over.set()
+            follower.press_enter()
+            follower.hear(text)
+            follower.close()
+
     def test_the_portions_of_a_key_reach_no_other_key(self):
         server = self.redis("--client-output-buffer-limit", "normal 4kb 0 0")
         server.run(*fill(30), *(("SET", n, os.urandom(4500)) for n in range(10)))

@@ -373,6 +373,21 @@ class Mirror(ImportTest):
             self.source.run(("DEL", "queue", *jobs, *names(20)))
             self.assert_keeps(follower, 10 if drains else 160)
 
+    def test_a_queue_whose_copy_is_postponed_is_read_for_its_finished_jobs(self) -> None:
+        self.open(*fill(300, "job:"), ("RPUSH", "queue", *range(10_000)))
+        follower = self.following()
+        self.source.run(("RPUSH", "queue", "last"))
+        follower.wait("the queue is copied", lambda: self.target.run(("LINDEX", "queue", -1)) == [b"last"])
+        self.source.run(("LPOP", "queue", 300), ("DEL", *names(300, "job:")))
+        follower.catch_up()
+        self.cut_over(follower)
+
+    def test_an_index_that_shrinks_excuses_no_loss(self) -> None:
+        self.open(*fill(100, "user:"), *(("ZADD", "users", n, n) for n in range(100)))
+        follower = self.following()
+        self.source.run(("ZREM", "users", *range(90)), ("DEL", *names(90, "user:")))
+        self.assert_keeps(follower, 50)
+
     def test_keys_that_gain_or_lose_a_ttl_are_no_loss(self):
         self.open(*fill(30))
         follower = self.following()
@@ -415,7 +430,7 @@ class Mirror(ImportTest):
 class FromRedis(Mirror):
     stores, rate = (RedisStore, ClusterStore), 2000
     quick = ("unseen_changes", "writers_on", "young_keys", "mass_deletions", "shortened_ttls", "a_burst", "turnover",
-             "one_lost_key", "older_values", "mapped", "surplus", "a_queue", "an_accepted")
+             "one_lost_key", "older_values", "mapped", "surplus", "a_queue", "an_index", "an_accepted")
 
     def launch(self, *words):
         return Follower(self.command(self.target.cluster, "import", self.source.address, "--yes", *words))
@@ -454,6 +469,18 @@ class FromRedis(Mirror):
         self.assert_no_cut_over(self.follow(), "has other values for 1 key")
         self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
         self.cut_over(self.following("--allow-mass-deletion"))
+
+    def test_a_queue_that_vanishes_has_drained_only_if_it_was_popped(self) -> None:
+        self.open()
+        queues = names(8, "bull:mail")
+        jobs = [f"{queue}:{n}{part}" for queue in queues for n in range(5) for part in ("", ":logs")]
+        for verb in ("LPOP", "DEL"):
+            self.reset(*(("SET", job, 1) for job in jobs), *(("RPUSH", queue, *range(5)) for queue in queues))
+            follower = self.following()
+            self.source.run(("MULTI",), *((verb, queue) for queue in queues * 5), ("DEL", *jobs), ("EXEC",))
+            if verb == "LPOP":
+                self.cut_over(follower)
+        self.assert_keeps(follower, 80)
 
     def test_an_accepted_gap_leaves_the_other_guards_on(self) -> None:
         self.open(*fill(20))

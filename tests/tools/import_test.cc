@@ -128,10 +128,13 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
   uint64_t now = 3'600'000;
   LossLedger ledger(1000, 0);
   FinishedJobs jobs(ledger);
+  Bytes queue = "queue", before_id, after_id;
+  bool is_list = true;
   const auto queue_from = [&](int first) {
-    std::vector<FinishedJobs::Id> ids;
-    for (int id = first; id < 100; ++id) ids.push_back(FinishedJobs::id_of(std::to_string(id)));
-    jobs.note_items("queue", ids, now);
+    FinishedJobs::Items items;
+    for (int id = first; id < 100; ++id)
+      items.add(queue, is_list, Bytes(before_id).append(std::to_string(id)).append(after_id));
+    jobs.note_items(Key(queue), items, now);
     return ledger.balance().lost;
   };
   const auto lose = [&](const std::string& family, int first, int end) {
@@ -148,9 +151,29 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
     CHECK(queue_from(50) == 0);
     CHECK(lose("job:", 10, 100) == 0);
   }
-  SECTION("a queue that vanishes excuses nothing") {
+  SECTION("a queue that vanishes needs a recent pop for each item") {
+    const uint64_t pops = GENERATE(0U, 599U, 600U);
+    jobs.spend_pops(500);
     queue_from(100);
-    CHECK(lose("job:", 0, 100) == 100);
+    jobs.note_pops(pops, now);
+    CHECK(lose("job:", 0, 100) == (pops == 600 ? 0 : 100));
+  }
+  SECTION("a sorted set stands only for the keys of its own program") {
+    queue = "bull:mail:delayed";
+    is_list = false;
+    queue_from(0);
+    queue_from(50);
+    CHECK(lose("user:", 0, 50) == 50);
+    CHECK(lose("bull:mail:", 0, 50) == 50);
+  }
+  SECTION("a message stands for each random id in it") {
+    const std::string uuid = "0b5e77a1-93c4-4d1e-8f60-5a2c9d7e31";
+    queue = "messages";
+    before_id = R"({"reply":"5f0c1a9e7b3d2c4a6e8f0b1d","id":")" + uuid;
+    after_id = R"(","at":1})";
+    queue_from(10);
+    queue_from(50);
+    CHECK(lose("task-meta-" + uuid, 10, 50) == 0);
   }
   SECTION("a job excuses two more keys, of its own family") {
     queue_from(10);

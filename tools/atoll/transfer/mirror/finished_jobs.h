@@ -1,15 +1,17 @@
 #pragma once
 // Tells the keys of finished jobs from lost keys (docs/internals/import.md). Owned by LossGuard.
 //
-// The *id* of a name is its part after the last colon, and the rest is its *family*. A lost key is a finished
-// job if, at about the same time, an item with its id leaves a list or sorted set that goes on existing. A
-// queue that vanishes proves nothing, because an accident deletes the queue together with its jobs.
+// A key's name has an *id*, and the part before the id is the key's *family*. A lost key is a finished job
+// if, at about the same time, an item with its id leaves a list or sorted set. An accident deletes a queue
+// together with its jobs, so the items of a vanished queue count only if the source has run as many pops.
 //
-// A mirror sees only some states of a queue, and never the departure of the last items. Each finished job
-// therefore excuses a few more keys of its family. A table that overflows forgets, and so excuses fewer keys.
+// A mirror sees only some states of a queue, and a job may have several keys. Each finished job therefore
+// excuses a few more keys of its family. A table that overflows forgets, and so excuses fewer keys.
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
+#include <map>
 #include <unordered_map>
 #include <unordered_set>
 #include <vector>
@@ -22,15 +24,24 @@ class FinishedJobs {
  public:
   using Id = uint32_t;
   static constexpr size_t kQueuedMax = 1'000'000;
-  static Id id_of(BytesView name) {
-    return static_cast<Id>(std::hash<BytesView>()(name.substr(name.rfind(':') + 1)));
-  }
+  struct Items {
+    uint64_t count = 0;
+    std::vector<Id> ids = {};
+
+    void add(BytesView queue, bool is_list, BytesView item);
+  };
 
   // The excused keys are taken out of the ledger's losses.
   explicit FinishedJobs(LossLedger& ledger) : ledger_(ledger) {}
 
-  // Takes each key that is copied. `ids` is empty unless the key is a list or a sorted set.
-  void note_items(KeyView key, std::vector<Id> ids, uint64_t now_ms);
+  // Takes each key that is copied. `items` is empty unless the key is a list or a sorted set.
+  void note_items(KeyView key, Items items, uint64_t now_ms);
+  std::vector<Key> queues() const;
+  bool has_vanished_queues() const { return !vanished_.empty(); }
+  // Takes the source's count of pops, and judges the queues that have vanished since the last call.
+  void note_pops(uint64_t pops, uint64_t now_ms);
+  // The queues have been read after this many pops, so those pops explain no later change.
+  void spend_pops(uint64_t pops) { spent_pops_ = std::max(spent_pops_, pops); }
   // Takes each key that the ledger has counted as lost, with the end that the key had.
   void note_loss(KeyView key, uint64_t end, uint64_t now_ms);
   // Takes each young key that goes, because the id of a young job must not excuse an unrelated key.
@@ -40,8 +51,8 @@ class FinishedJobs {
   using Family = size_t;  // The lowest bit of this hash is set for keys without a TTL.
   static constexpr Family kUncounted = 0;
   struct Period {
-    std::unordered_set<Id> dequeued;
-    std::unordered_map<Id, Family> lost;
+    std::unordered_multiset<Id> dequeued;
+    std::unordered_multimap<Id, Family> lost;
     std::unordered_map<Family, uint64_t> excuses;
   };
 
@@ -52,8 +63,10 @@ class FinishedJobs {
   void excuse(Family family, bool has_finished_job);
 
   LossLedger& ledger_;
-  std::unordered_map<size_t, std::vector<Id>> queues_;  // These are the sorted ids, by the hash of the key.
-  size_t queued_ = 0;
+  std::map<Key, Items, KeyLess> queues_;  // The ids of each queue are sorted.
+  size_t queued_ = 0;                     // This counts the ids and the bytes of the names in `queues_`.
+  std::vector<Items> vanished_;
+  uint64_t spent_pops_ = 0;
   std::unordered_map<Family, uint64_t> unexcused_;
   std::array<Period, 2> periods_;  // The present period comes first.
   uint64_t period_began_ms_ = 0;

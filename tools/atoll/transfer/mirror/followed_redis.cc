@@ -161,6 +161,37 @@ class FollowedRedis final : public Source {
   }
 
   Result<uint64_t> count_evictions() override { return redis_.count_evictions(); }
+
+  // The statistics include the commands of scripts.
+  Result<uint64_t> count_pops() override {
+    uint64_t pops = 0;
+    for (Server& server : redis_.servers()) {
+      const auto info = server.ask_info("commandstats");
+      if (!info) return info.error();
+      for (const std::string command :
+           {"lpop", "rpop", "lmpop", "rpoplpush", "lmove", "zpopmin", "zpopmax", "zmpop"})
+        pops += info->number("cmdstat_" + command) + info->number("cmdstat_b" + command);
+    }
+    return pops;
+  }
+
+  // Redis counts the changes of all its keys together.
+  Result<std::optional<uint64_t>> count_writes() override {
+    constexpr const char* kField = "rdb_changes_since_last_save";
+    uint64_t writes = 0;
+    bool is_known = redis_.selection().has_all_names();
+    for (Server& server : redis_.servers()) {
+      const auto info = server.ask_sections({"persistence", "keyspace"});
+      if (!info) return info.error();
+      writes += info->number(kField);
+      is_known &= !info->text(kField).empty();
+      for (const auto& database : info->numbers("db"))
+        is_known &=
+            redis_.selection().has_database(static_cast<uint64_t>(parse_integer(database.first).value_or(0)));
+    }
+    return is_known ? std::optional(writes) : std::nullopt;
+  }
+
   Bytes bookmark() const override { return history_ + "\n" + positions_; }
 
   Result<History> history_since(const Bytes& earlier) override {

@@ -52,12 +52,9 @@ void KeyContent::note(const crdt::Piece& piece) {
   outline_.items += piece.items.size();
   fingerprint_.add(piece);
   const bool is_list = piece.kind == crdt::Piece::Kind::list;
-  const bool may_be_queue =
-      (is_list || piece.kind == crdt::Piece::Kind::zset) && outline_.items <= FinishedJobs::kQueuedMax;
-  if (!may_be_queue) item_ids_.clear();
   for (const crdt::PieceItem& item : piece.items) {
-    if (may_be_queue)
-      item_ids_.push_back(FinishedJobs::id_of(is_list ? item.values.front().value : item.name));
+    if (is_list || piece.kind == crdt::Piece::Kind::zset)
+      queued_.add(key_.bytes(), is_list, is_list ? item.values.front().value : item.name);
     if (item.until_ms != 0) outline_.earliest_field_ms = std::min(outline_.earliest_field_ms, item.until_ms);
     if (!item.values.empty()) siblings_ += item.values.size() - 1;
     has_unfit_score_ |= piece.kind == crdt::Piece::Kind::zset && !parse_score(item.values.front().value);

@@ -48,8 +48,8 @@ class KeyContent {
   // After fit_to_redis(), a stream has this payload in place of its pieces.
   const Bytes& stream_payload() const { return stream_payload_; }
 
-  // Returns the ids of the items of a list or a sorted set, unless there are too many.
-  std::vector<FinishedJobs::Id> take_item_ids() { return std::exchange(item_ids_, {}); }
+  // Returns the items of a list or a sorted set.
+  FinishedJobs::Items take_queued() { return std::exchange(queued_, {}); }
   // Each of these two consumes the pieces.
   Status drain(const std::function<Status(crdt::Piece&&)>& visit);
   Result<Bytes> drain_to_payload(rdb::SizeForm form = rdb::SizeForm::padded);
@@ -65,7 +65,7 @@ class KeyContent {
   uint64_t bytes_ = 0, siblings_ = 0;
   Fingerprint fingerprint_;
   Omissions omissions_;
-  std::vector<FinishedJobs::Id> item_ids_;
+  FinishedJobs::Items queued_;
   crdt::Piece first_;
   backup::Spool further_;
   Bytes stream_payload_;

@@ -5,6 +5,8 @@
 namespace atolldb::tools::migration {
 namespace {
 
+constexpr Duration kPopsCountedEvery = Duration::millis(200);
+
 uint64_t excess(uint64_t a, uint64_t b) { return a - std::min(a, b); }
 
 }  // namespace
@@ -77,6 +79,10 @@ Result<std::string> LossGuard::check(const Compare& compare) {
   }
   origin_ = Origin::own;
   is_prompted_ = accepts_gap_ = false;
+  // After a gap, the count may come from another server.
+  if (Status asked = count_pops(); !asked) return asked.error();
+  jobs_.spend_pops(pops_);
+  jobs_.note_pops(pops_, wall_now_ms());
   if (Status renewed = renew_bookmark(); !renewed) return renewed.error();
   return warning;
 }
@@ -144,8 +150,42 @@ Status LossGuard::begin_following() {
   return renew_bookmark();
 }
 
-// The source's count shows a loss earlier than its notices do, and it lacks the keys that have expired.
+Status LossGuard::count_pops() {
+  const auto pops = allows_all_ ? uint64_t{0} : source_.count_pops();
+  if (!pops) return pops.error();
+  pops_ = *pops;
+  pops_counted_at_ = monotonic_now();
+  return ok();
+}
+
+Status LossGuard::note_copied_until(Instant until) {
+  if (until < pops_counted_at_ + kPopsCountedEvery) return ok();
+  jobs_.spend_pops(pops_);
+  return count_pops();
+}
+
+Status LossGuard::judge_vanished_queues() {
+  if (!jobs_.has_vanished_queues()) return ok();
+  const auto pops = source_.count_pops();
+  if (!pops) return pops.error();
+  jobs_.note_pops(*pops, wall_now_ms());
+  return ok();
+}
+
+// A long queue is copied far less often than its jobs end, so the guard reads the queues before it refuses.
 Status LossGuard::admit() {
+  Status status = judge_vanished_queues();
+  if (status) status = judge_balance();
+  if (status || status.error().code != Errc::refused) return status;
+  const Status read = source_.read_keys(jobs_.queues(), Source::Purpose::compare, [this](KeyContent&& queue) {
+    note_items(queue);
+    return ok();
+  });
+  return read && judge_vanished_queues() ? judge_balance() : status;
+}
+
+// The source's count shows a loss earlier than its notices do, and it lacks the keys that have expired.
+Status LossGuard::judge_balance() {
   const LossLedger::Balance balance = ledger_.balance();
   if (ledger_.has_new_losses() && balance.lost >= kLostKeysMin) {
     const auto remaining =

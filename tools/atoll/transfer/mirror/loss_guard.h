@@ -85,8 +85,10 @@ class LossGuard {
   }
   // Takes each key that is read for a copy, even if the target has the same content.
   void note_items(KeyContent& key) {
-    if (!allows_all_) jobs_.note_items(key.key(), key.take_item_ids(), wall_now_ms());
+    if (!allows_all_) jobs_.note_items(key.key(), key.take_queued(), wall_now_ms());
   }
+  // The target has all changes that were made before this time.
+  Status note_copied_until(Instant until);
   // Must precede the deletions, and the copies that cut lives short. Fails if the copy would have lost more
   // keys than it keeps.
   Status admit();
@@ -100,6 +102,9 @@ class LossGuard {
 
   Status judge(const Overlap& overlap, const History& history);
   Result<std::string> require_continuity(const History& history, const Compare& compare);
+  Status judge_balance();
+  Status judge_vanished_queues();
+  Status count_pops();
   Status renew_bookmark();
   Result<uint64_t> count_source(uint64_t kept, uint64_t enough);
   Error loss(const std::string& finding) const {
@@ -121,6 +126,8 @@ class LossGuard {
   uint64_t scanned_ = 0;       // the keys of the latest scan
   uint64_t kept_at_scan_ = 0;  // The ledger had this many established and replacing keys then.
   Instant next_scan_at_;
+  uint64_t pops_ = 0;
+  Instant pops_counted_at_;
 };
 
 }  // namespace atolldb::tools::migration

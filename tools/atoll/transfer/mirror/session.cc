@@ -143,6 +143,7 @@ Status Session::copy_changes() {
   std::erase_if(*keys, [&](const Key& key) -> bool { return stale_[source.part_of(key)]; });
   if (Status copied = copy_keys(*keys); !copied) return copied;
   copied_until_ = std::min(heard_until_, large_keys_.complete_until());
+  if (Status noted = shared_.guard.note_copied_until(copied_until_); !noted) return noted;
   shared_.console.count_changes(taken->names.size());
   source.backlog().finish(large_keys_.postponed(), copied_until_);
   return cut_over_.obstacle.empty() ? ok() : Error();
@@ -173,7 +174,9 @@ Status Session::copy_keys(Keys keys) {
   const auto object = [&](const KeyContent& key) {
     if (key.exists())
       note_writer(key.key());
-    else if (!shared_.source.ask_if_evicting(key.key()))
+    else if (shared_.source.ask_if_evicting(key.key()))
+      cut_over_.maybe_deleted.add(key.key());
+    else
       removed.push_back(key.key());
   };
   const Mirror::Pass pass{cut_over_.is_watching ? Action::watch : Action::write, measure, object};
@@ -195,7 +198,15 @@ Status Session::judge_removals(Keys keys) {
   const auto evictions = shared_.source.count_evictions();
   if (!evictions) return evictions.error();
   cut_over_.removals += keys.size();
-  if (cut_over_.removals > *evictions) note_writer(keys.front());
+  const auto writes = shared_.source.count_writes();
+  if (!writes) return writes.error();
+  const bool is_counted = writes->has_value() && cut_over_.writes && *writes >= cut_over_.writes;
+  if (cut_over_.removals > *evictions)
+    note_writer(keys.front());
+  else if (!is_counted)
+    for (const Key& key : keys) cut_over_.maybe_deleted.add(key);
+  else if (*writes != cut_over_.writes)
+    cut_over_.obstacle = "clients are still writing to " + shared_.source.name() + ", or deleting keys there";
   return ok();
 }
 
@@ -285,6 +296,9 @@ Status Session::try_cut_over() {
   const auto evictions = shared_.source.count_evictions();
   if (!evictions) return evictions.error();
   cut_over_.removals = *evictions;
+  const auto writes = shared_.source.count_writes();
+  if (!writes) return writes.error();
+  cut_over_.writes = *writes;
   if (Status caught = catch_up(); !caught) return caught;
   cut_over_.is_watching = true;
   const Instant quiet_until = monotonic_now() + kQuietMin;
@@ -300,6 +314,11 @@ Status Session::try_cut_over() {
     if (!warnings) return warnings.error();
     for (const std::string& warning : *warnings) shared_.console.say("warning: " + warning);
   }
+  if (const KeyList& gone = cut_over_.maybe_deleted; gone.count > 0)
+    shared_.console.say("warning: " + counted(gone.count, "key") + " vanished from " + shared_.source.name() +
+                        " during the cut-over. Evictions can explain that, but make sure that no client "
+                        "still deletes keys there:" +
+                        gone.lines);
   if (!shared_.loss_warning.empty())
     shared_.console.say("warning: as reported earlier, " + shared_.loss_warning);
   if (differences->count == 0) return ok();

@@ -74,6 +74,8 @@ class Session {
     Instant compares_until = {};
     // Each key that vanishes raises this count, which must not pass the source's count of evictions.
     uint64_t removals = 0;
+    std::optional<uint64_t> writes = {};  // This was Source::count_writes() when the cut-over began.
+    KeyList maybe_deleted = {};           // The source cannot prove that it has evicted these keys.
   };
 
   struct Sample {

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -76,6 +77,11 @@ class Source : public Side {
   virtual bool counts_quickly() const { return false; }
   // Returns how many keys the source has evicted since start().
   virtual Result<uint64_t> count_evictions() { return uint64_t{0}; }
+  // Returns how many commands the source has run that take an item from a list or a sorted set, if it tells.
+  virtual Result<uint64_t> count_pops() { return uint64_t{0}; }
+  // Returns a count that rises when clients change selected keys, but not with evictions. The count may start
+  // again. Returns nothing if the source has no such count.
+  virtual Result<std::optional<uint64_t>> count_writes() { return std::optional<uint64_t>(); }
   // Returns bytes that stand for the source's history up to the latest check_reads() or start().
   virtual Bytes bookmark() const = 0;
   // The bookmark may come from another process. An empty or damaged bookmark proves nothing.
