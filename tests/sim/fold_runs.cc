@@ -3,6 +3,7 @@
 #include <map>
 
 #include "region/request/request_backup.h"
+#include "region/services/feed/changes.h"
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {
@@ -16,7 +17,8 @@ class FoldStage : public Stage {
  public:
   using Op = region::Op;
 
-  FoldStage(uint64_t seed, uint32_t regions, uint32_t nodes) : Stage(folding(seed, regions, nodes)) {
+  FoldStage(uint64_t seed, uint32_t regions, uint32_t nodes, uint64_t feed_bytes = 0)
+      : Stage(folding(seed, regions, nodes, feed_bytes)) {
     const auto& replicas = world.ring(0).replicas(PartitionId{});
     x = world.machine(replicas.front());
     y = world.machine(replicas[replicas.size() / 2]);
@@ -114,12 +116,13 @@ class FoldStage : public Stage {
   uint32_t x = 0, y = 0, z = 0;
 
  private:
-  static WorldOptions folding(uint64_t seed, uint32_t regions, uint32_t nodes) {
+  static WorldOptions folding(uint64_t seed, uint32_t regions, uint32_t nodes, uint64_t feed_bytes) {
     WorldOptions out = Stage::options(seed, regions, nodes);
     out.n = std::min(nodes, 3U);
     out.r = out.w = out.n / 2 + 1;
     out.partitions = 1;
     out.folds = kFastFolds;
+    out.feed_bytes_max = feed_bytes;
     return out;
   }
 };
@@ -444,6 +447,38 @@ void restore_after_a_partial_delete(uint64_t seed) {
   s.expect_everywhere("counter", "7");
 }
 
+// -- rule 59
+
+// A reader has seen a write, and returns after the entry of that write's fold has been trimmed.
+void skip_a_fold_in_the_feed(uint64_t seed, bool loses_write, uint32_t page_size) {
+  FoldStage s(seed, 1, 1, 2048);
+  region::ChangeQuery query{.page_size = page_size};
+  const auto read_page = [&] {
+    region::ChangePage page =
+        *region::change_page_of(s.call(s.x, region::changes_request(Key("key"), query)));
+    query.cursor = page.cursor;
+    return page;
+  };
+  read_page();
+  s.set(s.x, "key", "kept");
+  const World::Image earlier = s.world.image(s.x);
+  s.set(s.x, "key", kRareValue);
+  expect(read_page().complete == (page_size > 1), "the page does not end where the run needs it to");
+  s.start_from(s.x, loses_write ? earlier : s.world.image(s.x));
+  s.await_fold(s.x);
+  for (int i = 0; i < 40; ++i) s.set(s.x, Bytes(200, 'k'), "filler");
+  s.world.run_for(Duration::seconds(15));
+  const region::ChangePage page = read_page();
+  expect(page.reset == region::ResetCause::trimmed, "the feed is not trimmed");
+  expect(page.has_all_shown != loses_write,
+         loses_write ? "a reset vouches for a lost write" : "a harmless gap looks like a loss");
+}
+
+void vouch_for_folded_writes(uint64_t seed) {
+  for (const bool loses_write : {false, true})
+    for (const uint32_t page_size : {100U, 1U}) skip_a_fold_in_the_feed(seed, loses_write, page_size);
+}
+
 const std::map<std::string, void (*)(uint64_t), std::less<>>& fold_scripts() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> kRuns{
       {"fold: many starts", fold_many_starts},
@@ -462,6 +497,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& fold_scripts() {
       {"fold: former replica", await_a_delete_of_a_former_replica},
       {"fold: old context", refuse_an_old_context},
       {"fold: restore", restore_after_a_partial_delete},
+      {"fold: feed gap", vouch_for_folded_writes},
       {"fold: cold copy", keep_writes_after_a_cold_copy}};
   return kRuns;
 }
