@@ -57,6 +57,7 @@ void put_exact_names(JsonObject& object, const Line& line) {
   if (!times.empty()) object.open("expiries").append(times) += ']';
   if (line.piece.has_own_times) object.flag("own_times", true);
   if (line.piece.is_bitmap) object.flag("bitmap", true);
+  if (line.piece.has_copied_sums) object.flag("copied", true);
   if (line.patch && line.is_uniform) object.flag("uniform", true);
 }
 

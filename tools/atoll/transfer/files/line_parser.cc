@@ -49,13 +49,14 @@ enum class Name : uint8_t {
   own_times,
   bitmap,
   uniform,
+  copied,
   base64,
 };
 constexpr auto kNames = std::to_array<std::string_view>(
     {"key",      "value",      "members", "fields",  "scores",  "items",    "stream",  "pieces",
      "database", "expires_ms", "field",   "member",  "score",   "position", "stamp",   "siblings",
      "context",  "more",       "state",   "hash",    "deleted", "patch",    "read_ms", "removed",
-     "expiries", "own_times",  "bitmap",  "uniform", "base64"});
+     "expiries", "own_times",  "bitmap",  "uniform", "copied",  "base64"});
 
 template <typename... Names>
 constexpr uint32_t bits(Names... names) {
@@ -67,7 +68,7 @@ constexpr uint32_t kOfContent = bits(Name::value, Name::members, Name::fields, N
                                      Name::stream, Name::pieces, Name::deleted);
 constexpr uint32_t kOfHead = bits(Name::hash, Name::key, Name::database, Name::deleted, Name::patch);
 constexpr uint32_t kOfPatch = bits(Name::patch, Name::read_ms, Name::removed);
-constexpr uint32_t kOfExactFlags = bits(Name::own_times, Name::bitmap, Name::uniform);
+constexpr uint32_t kOfExactFlags = bits(Name::own_times, Name::bitmap, Name::uniform, Name::copied);
 
 // The arrays and objects of a line. An `entry` is a field of a hash, a member of a sorted set or an item of a
 // list. An `entry_map` is the short form of fields and scores, such as {"name":"Ada"}.
@@ -456,6 +457,7 @@ class LineBuilder {
       return fail("found " + names_text(level.given & kOfString) + R"( without "value", expected both)");
     piece.has_own_times = (level.given & bits(Name::own_times)) != 0;
     piece.is_bitmap = (level.given & bits(Name::bitmap)) != 0;
+    piece.has_copied_sums = (level.given & bits(Name::copied)) != 0;
     line_.is_uniform = (level.given & bits(Name::uniform)) != 0;
     if (line_.patch && content == bits(Name::value) && (line_.is_shown() || !require(level, Name::value)))
       return fail("found a patch of a string, expected the whole string");
