@@ -6,6 +6,7 @@ import re
 import signal
 import ssl
 import subprocess
+import time
 import unittest
 from pathlib import Path
 from typing import Any, Callable, Optional
@@ -33,7 +34,7 @@ class Buckets(EncryptedTest):
 
     def setUp(self) -> None:
         self.begin()
-        self.local, self.folder = self.folder, f"s3://backups/a b+c=\u00e4&/{self._testMethodName}"
+        self.local, self.folder = self.folder, f"s3://backups/a b%c=\u00e4&/{self._testMethodName}"
         write(self.cluster, every_kind(20) + ordered_kinds(20) + STREAM)
 
     def failure(self, *words: object, **variables: str) -> str:
@@ -44,6 +45,10 @@ class Buckets(EncryptedTest):
 
     def relay(self, fault: Fault) -> dict[str, str]:
         return {"AWS_ENDPOINT_URL": self.enterContext(Relay(store, fault)).url}
+
+    def inspect(self, fault: Fault, *words: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([ATOLL, "backup", *words, self.folder], env={**os.environ, **self.relay(fault)},
+                              capture_output=True, text=True)
 
     def write_large_keys(self, megabytes: int) -> None:
         for _ in range(megabytes):
@@ -84,8 +89,56 @@ class Buckets(EncryptedTest):
         for words in (("backup", "--to"), ("restore",)):
             self.assertIn("bucket does not exist", self.failure(*words, "s3://missing/shop"))
         self.assertIn("found no backup", self.failure("restore", "s3://backups/missing"))
+        self.assertIn("found a +", self.cluster.run("backup", "list", "s3://backups/a+b", check=False).stderr)
+        unread = self.inspect(lambda _, path, __: (403, "InvalidObjectState") if "/.newest" in path else None, "verify")
+        self.assertIn("is archived", unread.stderr)
         self.assertEqual(store.names(self.folder), before)
         self.verify()
+
+    def test_a_passing_failure_does_not_hide_the_latest_changes(self) -> None:
+        def fail_until_changes_are_read(method: str, path: str, _: object) -> Optional[tuple[int, str]]:
+            asked.append(path)
+            return (500, "InternalError") if "-full" in path and ".part" not in "".join(asked) else None
+
+        asked: list[str] = []
+        self.back_up()
+        self.follow()
+        self.assertIn("has failed", self.failure("restore", self.folder, "--at", "latest", "-y",
+                                                 **self.relay(fail_until_changes_are_read)))
+        self.assertRegex(self.verify(), r"Z to \S+Z, which was .* ago")
+
+    @long_only
+    def test_a_check_of_the_age_downloads_only_the_latest_changes(self) -> None:
+        self.follow("--every", "1s")
+        wait_until("there are five page files", lambda: "changes/000005" in "".join(store.names(self.folder)))
+        asked: list[str] = []
+        done = self.inspect(lambda _, path, __: asked.append(path), "list", "--quick", "--newer-than", "1h")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual([path for path in asked if "/changes/000001" in path], [])
+
+    @long_only
+    def test_a_slow_upload_is_repeated_and_its_slow_completion_is_awaited(self) -> None:
+        def fail_late_once(method: str, path: str, _: object) -> Optional[tuple[int, str]]:
+            if "partNumber" not in path or failed:
+                return None
+            failed.append(path)
+            time.sleep(3)
+            return 503, "SlowDown"
+
+        failed: list[str] = []
+        self.write_large_keys(20)
+        relay = self.enterContext(Relay(store, fail_late_once))
+        relay.completion_seconds = 45
+        self.atoll(self.cluster, "backup", "--to", self.folder, "--nice", 0, "--retry-limit", 2,
+                   env={**os.environ, "AWS_ENDPOINT_URL": relay.url})
+        self.verify()
+
+    @long_only
+    def test_a_store_that_hangs_is_named(self) -> None:
+        assert store.process
+        self.addCleanup(store.process.send_signal, signal.SIGCONT)
+        store.process.send_signal(signal.SIGSTOP)
+        self.assertIn("does not answer", self.failure())
 
     def test_the_certificate_of_the_store_is_checked(self) -> None:
         pem, key = (self.local.with_name(name) for name in ("store.pem", "store.key"))
@@ -106,6 +159,10 @@ class Buckets(EncryptedTest):
             os.link(first, first.with_name(f"{number:06}{first.name[6:]}"))
         store.rclone("copy", "--no-check-dest", "--s3-no-head", self.local, self.folder)
         self.assertEqual(self.cluster.run("backup", "list", self.folder, "--quick").stdout.count("complete"), 1010)
+        # libcurl 8.14 signs a query with a plus sign wrongly.
+        listed = self.inspect(lambda _, path, __: (403, "SignatureDoesNotMatch") if "%2B" in path else None,
+                              "list", "--quick")
+        self.assertEqual(listed.stdout.count("complete"), 1010, listed.stderr)
         wait_until("the backups are old", lambda: now_ms() > 1000 * first.stat().st_mtime + 1100)
         newest = self.back_up("--full", "--keep", "1s")
         self.assertEqual(store.names(self.folder), [".lock", ".newest-001011", Path(newest["file"]).name])

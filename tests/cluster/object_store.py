@@ -11,6 +11,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import time
 from pathlib import Path
 from typing import Callable, Optional
 
@@ -105,6 +106,7 @@ class Relay(http.server.ThreadingHTTPServer):
     def __init__(self, store: ObjectStore, fault: Fault, tls: Optional[ssl.SSLContext] = None) -> None:
         super().__init__(("127.0.0.1", 0), RelayedRequest)
         self.store, self.fault, self.url = store, fault, f"http://127.0.0.1:{self.server_port}"
+        self.completion_seconds = 0
         if tls:
             self.socket, self.url = tls.wrap_socket(self.socket, server_side=True), self.url.replace("http", "https")
         threading.Thread(target=self.serve_forever, args=(0.02,)).start()
@@ -135,11 +137,17 @@ class RelayedRequest(http.server.BaseHTTPRequestHandler):
             reply = f"<Error><Code>{fault[1]}</Code><Message>{SECRET}</Message></Error>".encode()
         else:
             status, headers, reply = self.pass_on(body)
+        # Amazon's tokens have plus signs, and it sends spaces while it completes an upload.
+        reply = reply.replace(b"<NextContinuationToken>", b"<NextContinuationToken>+")
+        spaces = self.server.completion_seconds // 5 if self.command == "POST" and "uploadId" in self.path else 0
         self.send_response_only(status)
-        for name, value in {**headers, "Content-Length": str(len(reply))}.items():
+        for name, value in {**headers, "Content-Length": str(spaces + len(reply))}.items():
             if value:
                 self.send_header(name, value)
         self.end_headers()
+        for _ in range(spaces):
+            self.wfile.write(b" ")
+            time.sleep(5)
         self.wfile.write(reply)
 
     do_GET = do_PUT = do_POST = do_DELETE = relay

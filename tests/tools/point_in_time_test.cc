@@ -261,6 +261,22 @@ TEST_CASE("page parts: they are merged in steps, and stay for a while after each
   CHECK(files_after_merge(2, began_ms + kDayMs) == 1);
 }
 
+TEST_CASE("page parts: they are merged during a read, the reader continues in the merged file") {
+  const Recorded folder;
+  PageWriter pages = folder.begin_file(0);
+  for (const uint64_t time_ms : {1'000, 2'000, 3'000}) Recorded::mark(pages, "a0", time_ms);
+  const StoredPages stored = StoredPages::list(folder.path())->front();
+  const File slow = stored.open();
+  Bytes expected, found;
+  REQUIRE(stored.open().read(0, stored.bytes(), expected));
+  REQUIRE(slow.read(0, 1, found));
+  for (int round = 0; round < 2; ++round) REQUIRE(merge_page_parts(folder.path(), 2, wall_now_ms() + kDayMs));
+  REQUIRE(slow.read(0, stored.bytes(), found));
+  CHECK(found == expected);
+  std::filesystem::resize_file(stored.path, 1);
+  CHECK(!stored.open().read(0, stored.bytes(), found));
+}
+
 TEST_CASE("page parts: a part is missing, the file ends there, and is not merged") {
   const Recorded folder;
   PageWriter pages = folder.begin_file(0);

@@ -33,6 +33,8 @@ Result<std::optional<uint64_t>> choose_latest_time(const Arguments& arguments) {
   if (whole && (timeline.spans().empty() || last.base + 1 < folder->entries().size()) &&
       newest->header.began_ms > std::max(last.until_ms, recorded.time_ms) &&
       (intact || has_backup_after_pages(*folder, *paths))) {
+    // The changes may seem to end early only because the chain cannot be read at this moment.
+    if (const auto first = folder->first_of_chain(folder->entries().size() - 1); !first) return first.error();
     if (!intact) arguments.warn(intact.error().message);
     return std::optional<uint64_t>();
   }

@@ -174,13 +174,20 @@ void print_verdict(const Arguments& arguments, const std::string& name, const Re
             << (keys ? ", " + counted(*keys, "key") : "") << std::endl;
 }
 
+// A monitor repeats this check all day, and must not download the changes of weeks each time.
+bool reads_only_latest_times(const Arguments& arguments) {
+  return arguments.quick && arguments.newer_than_ms && is_in_bucket(arguments.path);
+}
+
 // A page that a crash has torn is no problem, unless the follower has called its time restorable.
 Timeline checked_timeline(const Arguments& arguments, const Folder& folder, const NewestMark& recorded,
                           Problems& problems) {
   const auto paths = page_files_in(folder.path());
   if (!paths) problems.note(paths.error());
-  Timeline timeline(folder, paths ? *paths : std::vector<std::string>(),
-                    arguments.quick ? Timeline::Reading::heads : Timeline::Reading::checksums);
+  const auto reading = arguments.quick ? Timeline::Reading::heads : Timeline::Reading::checksums;
+  Timeline timeline = paths && reads_only_latest_times(arguments)
+                          ? latest_timeline(folder, *paths, reading)
+                          : Timeline(folder, paths ? *paths : std::vector<std::string>(), reading);
   problems.note(recorded.check(folder, timeline));
   for (const Error& problem : timeline.problems()) problems.note(problem);
   for (const std::string& tear : timeline.tears())
@@ -203,7 +210,8 @@ void print_intervals(const Arguments& arguments, const Timeline& timeline) {
     return;
   }
   if (timeline.paths().empty()) return;
-  std::cout << "\ntimes for `atoll restore --at`:" << (intervals.empty() ? " none\n" : "\n");
+  std::cout << (reads_only_latest_times(arguments) ? "\nlatest " : "\n")
+            << "times for `atoll restore --at`:" << (intervals.empty() ? " none\n" : "\n");
   for (size_t i = 0; i < intervals.size(); ++i) {
     const bool is_last = i + 1 == intervals.size();
     const uint64_t until_ms = intervals[i].until_ms,
@@ -296,6 +304,8 @@ Status run_verify(const Arguments& arguments) {
     print_verdict(arguments, std::filesystem::path(path).lexically_relative(arguments.path), Error{},
                   verified, verified && !*has_read_lines);
   }
+  // Only its last time tells a folder that has lost its newest changes from a whole folder.
+  if (!arguments.json) print_intervals(arguments, timeline);
   return problems.verdict();
 }
 

@@ -195,6 +195,7 @@ Status Folder::check_link(size_t index) const {
   if (before == nullptr || before->number + 1 < entry.number)
     return {Errc::not_found, entry.path + " is an increment of backup number " +
                                  std::to_string(entry.number - 1) + ", which is missing"};
+  if (!before->envelope && before->envelope.error().code == Errc::io) return before->envelope.error();
   // Damage to either file may have changed the checksums that were compared.
   for (const Entry* const one : {before, &entry})
     if (const auto file = BackupFile::open(one->path); !file) return file.error();

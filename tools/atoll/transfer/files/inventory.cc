@@ -20,7 +20,7 @@ Result<Bytes> read_record(const std::string& path) {
   Bytes text;
   const auto file = File::open(path);
   const Status read = file ? file->read(0, std::min(file->size(), kRecordBytesMax), text) : file.error();
-  if (!read && is_store_failure(read.error())) return read.error();
+  if (!read && read.error().code != Errc::not_found) return read.error();
   return read ? text : Bytes();
 }
 

@@ -47,17 +47,23 @@ Result<std::vector<ListedFile>> list_objects(const std::string& folder, std::str
   for (std::vector<ListedFile> files;;) {
     const auto page = send_to_store(request);
     if (!page) return page.error();
+    std::string key;
     for (std::string_view rest = page->body, object; !(object = take_element(rest, "Contents")).empty();) {
       const auto ms = parse_time(element_text(object, "LastModified").substr(0, kTimeWithSecondsBytes) + "Z");
       if (!ms) return garbled;
       const int64_t ns = Duration::millis(static_cast<int64_t>(*ms)).ns;
-      files.push_back({file_name_of(element_text(object, "Key")),
-                       std::strtoull(element_text(object, "Size").c_str(), nullptr, 10), ns, ns,
-                       element_text(object, "ETag")});
+      key = element_text(object, "Key");
+      files.push_back({file_name_of(key), std::strtoull(element_text(object, "Size").c_str(), nullptr, 10),
+                       ns, ns, element_text(object, "ETag")});
     }
     if (element_text(page->body, "IsTruncated") != "true") return files;
     const std::string next = element_text(page->body, "NextContinuationToken");
-    if (next.empty() || std::exchange(request.query["continuation-token"], next) == next) return garbled;
+    const auto asked = request.query;
+    // libcurl 8.14 signs a "+" in a query wrongly, and Amazon's tokens often have one.
+    const bool uses_key = next.find('+') != std::string::npos && !key.empty();
+    request.query.erase(uses_key ? "continuation-token" : "start-after");
+    request.query[uses_key ? "start-after" : "continuation-token"] = uses_key ? key : next;
+    if (next.empty() || request.query == asked) return garbled;
   }
 }
 

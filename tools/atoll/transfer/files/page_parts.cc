@@ -79,15 +79,28 @@ struct PagePartReader {
       const uint64_t at = offset + out.size();
       const auto part = std::ranges::upper_bound(parts, at, {}, &StoredPages::Part::end);
       ensure(part != parts.end(), "a read lies within the file");
-      if (!current || current->name() != part->path) {
-        auto file = File::open(part->path);
-        if (!file) return file.error();
-        current = std::make_shared<File>(std::move(*file));
-      }
-      const size_t step = std::min<uint64_t>(bytes - out.size(), part->end - at);
-      if (Status read = current->read(at - part->begin, step, more); !read) return read;
+      Status read = read_part(*part, at, std::min<uint64_t>(bytes - out.size(), part->end - at), more);
+      if (read) continue;
+      if (read.error().code != Errc::not_found) return read;
+      // During a long read, the follower may merge and remove the parts that were listed.
+      auto now = StoredPages::find(page_file_of(part->path));
+      if (!now) return now.error();
+      if (now->bytes() < parts.back().end ||
+          std::ranges::count(now->needed, part->path, &StoredPages::Part::path) > 0)
+        return read;
+      parts = std::move(now->needed);
+      more.clear();
     }
     return ok();
+  }
+
+  Status read_part(const StoredPages::Part& part, uint64_t offset, size_t bytes, Bytes& out) {
+    if (!current || current->name() != part.path) {
+      auto file = File::open(part.path);
+      if (!file) return file.error();
+      current = std::make_shared<File>(std::move(*file));
+    }
+    return current->read(offset - part.begin, bytes, out);
   }
 };
 

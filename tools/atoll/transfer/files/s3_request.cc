@@ -157,7 +157,19 @@ struct StoreAttempt {
   long status = 0;
   std::string bucket_region;
   S3Reply reply;
+  Duration silence_max;
+  Instant moved_at = monotonic_now();
+  curl_off_t moved_bytes = 0;
 };
+
+// While Amazon completes a large upload, it sends only an occasional space, which is less than the lowest
+// speed limit of libcurl.
+int is_store_silent(void* target, curl_off_t, curl_off_t received, curl_off_t, curl_off_t sent) {
+  StoreAttempt& attempt = *static_cast<StoreAttempt*>(target);
+  if (std::exchange(attempt.moved_bytes, received + sent) != received + sent)
+    attempt.moved_at = monotonic_now();
+  return monotonic_now() - attempt.moved_at > attempt.silence_max ? 1 : 0;
+}
 
 struct StoreFailure {
   Errc code = Errc::io;
@@ -218,13 +230,16 @@ class StoreConnections {
     const auto place = usable_ ? parse_bucket_path(request.path) : usable_.error();
     if (!place) return place.error();
     const std::string url = settings_.url_of(place->bucket) + canonical_target(request, place->key);
-    const int64_t until_ns = monotonic_now().ns + patience(request).ns;
+    const Duration repeated_for = patience(request);
+    int64_t until_ns = INT64_MAX;
     for (int64_t pause_ms = 100;; pause_ms = std::min<int64_t>(2 * pause_ms, 2'000)) {
       StoreAttempt attempt = try_once(request, url);
       if (attempt.status != 0) has_answered_ = true;
       if (attempt.status == 416 && request.range.starts_with("0-")) return S3Reply();  // The object is empty.
       if (is_store_success(request, attempt)) return std::move(attempt.reply);
       const StoreFailure failure = failure_of(request, attempt);
+      // A slow transfer does not use up the time for repeating it.
+      until_ns = std::min(until_ns, (attempt.moved_at + repeated_for).ns);
       if (!failure.may_pass || monotonic_now().ns >= until_ns) {
         if (failure.may_pass && request.is_retried) gave_up_ns_ = monotonic_now().ns;
         return {failure.code, failure.cause};
@@ -242,6 +257,8 @@ class StoreConnections {
   }
 
   StoreFailure failure_of(const S3Request& request, const StoreAttempt& attempt) const {
+    if (attempt.result == CURLE_ABORTED_BY_CALLBACK)
+      return {Errc::unavailable, "the store does not answer (the transfer has stalled)", true};
     if (attempt.result != CURLE_OK) {
       const std::string trouble =
           attempt.trouble[0] != '\0' ? attempt.trouble.data() : curl_.strerror(attempt.result);
@@ -300,8 +317,10 @@ class StoreConnections {
     }
     set(CURLOPT_NOSIGNAL, 1L);
     set(CURLOPT_CONNECTTIMEOUT, kStoreConnectSeconds);
-    set(CURLOPT_LOW_SPEED_LIMIT, 1L);
-    set(CURLOPT_LOW_SPEED_TIME, request.is_retried ? kStoreSilenceSeconds : kStoreConnectSeconds);
+    attempt.silence_max = Duration::seconds(request.is_retried ? kStoreSilenceSeconds : kStoreConnectSeconds);
+    set(CURLOPT_NOPROGRESS, 0L);
+    set(CURLOPT_XFERINFOFUNCTION, is_store_silent);
+    set(CURLOPT_XFERINFODATA, &attempt);
     set(CURLOPT_ERRORBUFFER, attempt.trouble.data());
     set(CURLOPT_WRITEFUNCTION, collect_store_reply);
     set(CURLOPT_WRITEDATA, &attempt.reply.body);
