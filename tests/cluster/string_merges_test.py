@@ -63,6 +63,12 @@ class StringMerges(SharedClusterTest):
         self.assertEqual(sorted(self.eu.call("KEYS", "*")), sorted(key.encode() for key in keys))
         self.assert_no_conflict(*keys)
 
+    def test_a_bit_that_loses_against_a_new_counter_is_listed_at_once(self) -> None:
+        self.eu.call("SETBIT", "reused", 1, 1)
+        self.run_apart((self.eu, [("DEL", "reused"), ("INCR", "reused")]), (self.us, [("SETBIT", "reused", 2, 1)]))
+        self.assert_reads(b"1", "GET", "reused")
+        self.assertIn("reused", losing_values(self.us))
+
     def test_changes_of_different_records_and_counters_all_count(self) -> None:
         records, counters = range(60), range(330, 350)
         pipeline(self.eu, [("SET", "table", "-" * 6000), ("SETRANGE", "tallies", 8999, "\0"),
@@ -73,6 +79,20 @@ class StringMerges(SharedClusterTest):
         self.assert_reads(b"".join(b"%02d" % n * 50 for n in records), "GET", "table")
         self.assert_reads(b"\1\0\0" * len(counters), "GETRANGE", "tallies", 3 * counters.start, 3 * counters.stop - 1)
         self.assert_no_conflict("table", "tallies")
+
+    def test_short_arrays_of_counters_merge_and_equal_additions_conflict(self) -> None:
+        def count(key: str, index: int) -> Words:
+            return ("BITFIELD", key, "INCRBY", "u8", f"#{index}", 1)
+
+        self.eu.call("MSET", "marks", "|", "known", "1")
+        alike: list[Words] = [count("new", 0), count("known", 0), ("APPEND", "marks", "|"), ("APPEND", "first", "|"),
+                              ("EVAL", "for _ = 1, 2 do redis.call('APPEND', KEYS[1], '|') end", 1, "scripted")]
+        self.run_apart((self.eu, [*alike, count("hours", 0), count("pages", 9), count("pages", 9000)]),
+                       (self.us, [*alike, count("hours", 1), count("pages", 8000)]))
+        self.assertEqual({"new", "known", "marks", "first", "scripted"} - set(losing_values(self.eu)), set())
+        self.assert_reads(b"\1\1", "GET", "hours")
+        self.assert_reads(3, "BITCOUNT", "pages")
+        self.assert_no_conflict("hours", "pages")
 
     def test_the_later_run_of_appends_wins_in_either_region(self) -> None:
         def run(key: str, word: str, lines: int) -> list[Words]:

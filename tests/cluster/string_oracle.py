@@ -119,7 +119,7 @@ def is_written_whole(start: Value, command: Command) -> bool:
     """Returns whether the command yields a short string, or supplies every byte of a new string."""
     if start is None and command.kind is Kind.APPEND:
         return True
-    return command.kind in CHANGE_KINDS - BIT_KINDS and len(command.apply(start) or b"") <= SHORT_BYTES_MAX
+    return command.kind in (Kind.WRITE, Kind.APPEND) and len(command.apply(start) or b"") <= SHORT_BYTES_MAX
 
 
 def is_short_text(value: Value) -> bool:

@@ -111,6 +111,7 @@ bool apply_bit_field(const BitField& field, Bytes& bitmap, std::vector<Bytes>& r
 }
 
 bool sets_one_bit(const BitField& field) { return field.action == BitField::Action::set && field.width == 1; }
+bool adds_to_field(const BitField& field) { return field.action == BitField::Action::add; }
 
 Result<std::vector<BitField>> bit_fields_in(const Request& request) {
   auto fields = BitField::decode_all(request.value);
@@ -283,13 +284,15 @@ Result<StringBuffer> StringBuffer::load(crdt::Replica& data, const Request& requ
   return buffer_of(key, request);
 }
 
-// A small bitmap needs extents only to merge the bits of several regions.
+// A small bitmap needs extents only to merge the bits and counters of several regions. As whole strings, two
+// equal increments would count as one write.
 bool StringBuffer::takes(const Request& request, const crdt::Origin& origin) const {
   if (request.op == Op::pfadd) return true;
   if (is_in_extents || reads_key(request.op) || !origin.has_extents) return !is_in_extents;
   const auto fields = bit_fields_in(request);
   return !fields || !(crdt::strings::needs_extents(value, bytes_needed_by(*fields)) ||
-                      (origin.regions > 1 && std::ranges::any_of(*fields, sets_one_bit)));
+                      (origin.regions > 1 && std::ranges::any_of(*fields, sets_one_bit)) ||
+                      (origin.has_patches && std::ranges::any_of(*fields, adds_to_field)));
 }
 
 Response StringBuffer::perform(const Request& request) {

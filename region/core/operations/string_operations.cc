@@ -48,6 +48,13 @@ Result<Mutation> write_in_extents(const crdt::KeyState& key, BytesView bytes, st
   return Mutation{string.finish(), static_cast<int64_t>(string.length())};
 }
 
+// Makes the written string conflict even with an equal concurrent string, which may stand for other
+// additions.
+void mark_as_sum(const crdt::Replica& data, const Dot& dot, Mutation& write) {
+  if (!data.origin().marks_sums) return;
+  for (crdt::Live& l : find_part(write.update(), crdt::string_row())->live) l.is_copied_sum |= l.dot == dot;
+}
+
 // Writes the request's value into the string at `offset`, or else appends the value. Counts the string's new
 // length.
 Result<Mutation> write_at(crdt::Replica& data, const Request& request, std::optional<uint64_t> offset,
@@ -66,7 +73,10 @@ Result<Mutation> write_at(crdt::Replica& data, const Request& request, std::opti
   if (value->size() < first) value->resize(first);
   value->replace(first, request.value.size(), request.value);
   auto mutation = crdt::strings::set(data, request.key, *value, dot, stamp);
-  if (mutation) mutation->count = std::ssize(*value);
+  if (!mutation) return mutation;
+  mutation->count = std::ssize(*value);
+  // Appended zeros only prepare a start value.
+  if (!offset && request.value.find_first_not_of('\0') != Bytes::npos) mark_as_sum(data, dot, *mutation);
   return mutation;
 }
 
@@ -108,8 +118,7 @@ Response read_string(crdt::Replica& data, KeyView key, Bytes* memory) {
 Result<Mutation> set_string(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
   if (has_condition(request)) return set_if(data, request, dot, stamp);
   Result<Mutation> out = crdt::strings::set(data, request.key, request.value, dot, stamp);
-  if (out && arg::OfCopiedSum::of(request) && data.origin().marks_sums)
-    for (crdt::Live& l : find_part(out->update(), crdt::string_row())->live) l.is_copied_sum |= l.dot == dot;
+  if (out && arg::OfCopiedSum::of(request)) mark_as_sum(data, dot, *out);
   return out;
 }
 

@@ -189,7 +189,8 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& s
   return out;
 }
 
-// An update of the string row can turn a layer into an orphan, or bring an orphan's head.
+// An update of the string row can turn a layer into an orphan, or bring an orphan's head. A total
+// displaces the bits that have survived a delete.
 void ConflictIndex::look_at_extents(const KeyPlace& at, const crdt::SectionView& section,
                                     storage::Batch& batch, std::vector<crdt::RowName>& new_places) {
   std::vector<crdt::Patch> writes;
@@ -205,7 +206,7 @@ void ConflictIndex::look_at_extents(const KeyPlace& at, const crdt::SectionView&
   for (const crdt::Part& part : section.parts) {
     if (part.name.tag == crdt::RowTag::extent && (writes.empty() || !crdt::is_patch_row(part.name)))
       slots.insert({crdt::kReachSlot, crdt::slot_in(crdt::without_layer(part.name).id)});
-    if (part.name.tag == crdt::RowTag::string &&
+    if ((part.name.tag == crdt::RowTag::string || part.name.tag == crdt::RowTag::total) &&
         crdt::KeyRows(data_, section.key).has_items(crdt::RowTag::extent))
       slots.insert(crdt::kReachSlot);
   }
