@@ -18,12 +18,13 @@ struct PendingImage {
   Dot dot;
   Key key;
   crdt::Hlc stamp;
-  Bytes delta;
+  BytesView delta;
   Epoch epoch;
   Verdict verdict = Verdict::none;
   Epoch judged;
   uint64_t at = 0;
   Bytes receipts;
+  SharedBytes owner;  // This keeps `delta` alive until the checkpoint is encoded.
   void fields(auto& io) {
     io(dot, key, stamp, delta, epoch, verdict, judged, at);
     io.behind(!receipts.empty(), receipts);
@@ -86,8 +87,11 @@ Bytes encode_partition_state(State state, const crdt::Replica::Snapshot& replica
   state.idle_sums = replica.digests.encode_idle_sums();
   state.receipts = receipts.encode();
   constexpr size_t kBesideDataBytesUsual = 256;
+  size_t bytes = state.data.size() + state.receipts.size() + state.counts.size() + kBesideDataBytesUsual;
+  // The margin spares a large pending write a further copy.
+  for (const PendingImage& write : state.pending) bytes += write.delta.size() + write.delta.size() / 8;
   Bytes out;
-  out.reserve(state.data.size() + state.receipts.size() + state.counts.size() + kBesideDataBytesUsual);
+  out.reserve(bytes);
   crdt::encode_typed(state.equal.empty() ? kStateVersionPlain : kStateVersion, state, out);
   return out;
 }
@@ -239,7 +243,7 @@ storage::MetaEncoder Partition::snapshot_state() const {
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
   for (const auto& [dot, p] : conditional.pending())
     state.pending.push_back(
-        {dot, p.key, p.stamp, Bytes(p.delta), p.epoch, p.verdict, p.judged, p.at.value, p.receipts});
+        {dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at.value, p.receipts, p.delta});
   for (const auto& [key, dots] : backlog.journalled.all()) {
     if (backlog.dots().covers(dots)) continue;  // The backlog covers nearly every key.
     if (crdt::DotSet rest = minus(minus(dots, backlog.dots()), backlog.confirmed()); !rest.empty())
@@ -280,7 +284,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
     if (!outline) return outline.error();
     keep(p.dot, {std::move(p.key),
                  p.stamp,
-                 std::move(p.delta),
+                 SharedBytes::copy_of(p.delta),
                  p.epoch,
                  p.verdict,
                  p.judged,
