@@ -80,11 +80,11 @@ class LongStrings(ClusterTest):
         self.start()
         bits, other = set(random.Random(1).sample(range(1 << 32), 60_000)), self.connect()
         self.set_bits("{a}", bits)
-        for key in "{a}union", "union":
+        for key, absent in ("{a}union", 0), ("union", 0), ("year", 365):
             # The event loop's processor time measures its work, however busy the machine is.
             work = [loop_seconds_of(self.pids[0])]
             with ThreadPoolExecutor(1) as pool:
-                running = pool.submit(self.client.call, "BITOP", "OR", key, "{a}")
+                running = pool.submit(self.client.call, "BITOP", "OR", key, "{a}", *range(absent))
                 while not running.done():
                     other.call("PING")
                     work.append(loop_seconds_of(self.pids[0]))
@@ -116,8 +116,21 @@ class LongStrings(ClusterTest):
                                           ["BITCOUNT", "d"]])
         self.assertEqual(inverted[1:], [5_000_001, 40_000_007])
 
-    def test_a_source_changes_meanwhile_and_bitop_reads_one_state(self) -> None:
+    def test_a_source_takes_writes_while_bitop_runs(self) -> None:
         self.start()
+        self.set_bits("today", range(1 << 16, 1 << 28, 1 << 15))
+        writer, work = self.connect(), [loop_seconds_of(self.pids[0])]
+        with ThreadPoolExecutor(1) as pool:
+            running = pool.submit(pipeline, self.client, [["BITOP", "OR", "month", *["today"] * 30]])
+            while not running.done():
+                # This write needs the key's lock, but changes nothing, so it does not wait for the disk.
+                pipeline(writer, [["SETBIT", "today", 0, 0]])
+                work.append(loop_seconds_of(self.pids[0]))
+            running.result()
+        self.assertLess(max(b - a for a, b in zip(work, work[1:])) / (work[-1] - work[0]), 0.4)
+
+    def test_a_source_changes_meanwhile_and_bitop_reads_one_state(self) -> None:
+        self.start(3)
         self.set_bits("source", range(1 << 16, 1 << 28, 1 << 16))
         writer, ends = self.connect(), (0, 1 << 28)
         combine = [["BITOP", "OR", "d", "source"], ["BITFIELD_RO", "d", "GET", "u32", ends[0], "GET", "u32", ends[1]]]
@@ -127,6 +140,17 @@ class LongStrings(ClusterTest):
                 pipeline(writer, [["BITFIELD", "source", "INCRBY", "u32", ends[0], 1, "INCRBY", "u32", ends[1], 1]])
             for first, last in running.result()[1::2]:
                 self.assertEqual(first, last)
+
+    def test_a_node_runs_out_of_snapshots_and_bitop_stays_exact(self) -> None:
+        self.start()
+        bits = set(range(0, 1 << 26, 1 << 14))
+        self.set_bits("source", bits)
+        pipeline(self.client, [["SETBIT", "one", 1, 1], ["SADD", "set", *range(5000)]])
+        # Each refused command leaves the snapshot of the set behind.
+        for _ in range(70):
+            self.assertRegex(str(self.client.call("BITOP", "OR", "d", "d", "set")), "^WRONGTYPE")
+        pipeline(self.client, [["BITOP", "XOR", "d", "one", "source"]])
+        self.assert_bits("d", bits | {1})
 
 
 if __name__ == "__main__":

@@ -367,7 +367,8 @@ Status check_is_not_merging(const Partition& partition) {
   return ok();
 }
 
-Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
+namespace {
+Response page_of_pieces(const crdt::Replica& data, const Request& request) {
   auto dumped = crdt::dump_key(data, request.key, request.args.empty() ? BytesView() : request.args.front(),
                                crdt::DumpForm::without_losses);
   if (!dumped) return rejected(dumped.error());
@@ -379,6 +380,30 @@ Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
     if (!arg::StoredTimes::of(request)) to_real_times(data, piece);
     page.values.push_back(encode(piece));
   }
+  return page;
+}
+}  // namespace
+
+Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
+  return page_of_pieces(data, request);
+}
+
+// The read takes no snapshot away from a dump.
+Response read_pieces_of_snapshot(const NodeState& node, Partition& partition, const Request& request) {
+  DumpSnapshots& snapshots = partition.rows().snapshots();
+  crdt::Replica& data = partition.data();
+  const KeyView reader(request.value);
+  const Bytes prefix = crdt::key_prefix(data.place_of(request.key), request.key);
+  const DumpSnapshots::Snapshot* snapshot =
+      request.args.empty() ? nullptr : snapshots.resume(prefix, reader, node.now.monotonic);
+  Response page = page_of_pieces(snapshot != nullptr ? snapshot->rows.data() : data, request);
+  if (request.args.empty() && !page.value.empty() && !snapshots.is_full())
+    snapshot = &snapshots.open(data, request.key, reader, snapshot_id(node, partition), node.now.monotonic);
+  if (snapshot == nullptr) return page;
+  data.note_passed(snapshot->rows.data().passed());
+  page.found = true;
+  page.number = static_cast<int64_t>(snapshot->id);
+  if (page.value.empty()) snapshots.close(prefix, reader);
   return page;
 }
 

@@ -62,7 +62,8 @@ Response execute_read(const NodeState& node, Partition& partition, const Request
   if (!canary("cache_ignores_reads")) partition.note_use(request.key);
   if (canary("expired_shown")) partition.data().set_time(0);
   if (has_trait(request.op, op_table::kShowsSiblings)) partition.conflicts.note_read();
-  Response response = memory != nullptr ? read_string(partition.data(), request.key, memory)
+  Response response = memory != nullptr         ? read_string(partition.data(), request.key, memory)
+                      : reads_snapshot(request) ? read_pieces_of_snapshot(node, partition, request)
                       : info_of(request.op).site == OpSite::partition
                           ? read_partition(node, partition, request)
                           : read_value(partition.data(), request);

@@ -30,6 +30,11 @@ Status check_is_not_merging(const Partition& partition);
 // Answers a read of one key's value, whatever holds its rows.
 Response read_value(crdt::Replica& data, const Request& request);
 Response read_string(crdt::Replica& data, KeyView key, Bytes* memory);
+// The `value` of such a request names the reader of a snapshot (docs/internals/formats/client.md).
+inline bool reads_snapshot(const Request& request) {
+  return request.op == Op::pieces && !request.value.empty();
+}
+Response read_pieces_of_snapshot(const NodeState& node, Partition& partition, const Request& request);
 
 // These build the responses of handlers, or the refusal if the read has failed.
 Response response_with_count(const Result<uint64_t>& count);

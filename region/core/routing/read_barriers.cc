@@ -24,9 +24,10 @@ constexpr size_t kSentBarriersMax = 64, kSpareBarriersMax = 4;
 // The C++ library is left out, because it learns the coordinator and its epoch from the replies.
 bool suits_barrier(const Request& request) {
   return request.by_user && reads_key(request.op) && info_of(request.op).site == OpSite::value &&
-         !has_trait(request.op, op_table::kShowsSiblings | op_table::kReadsTime) && !request.forwarded &&
-         request.r == 0 && request.w == 0 && request.seen.empty() && !request.id && !request.needs_quorum &&
-         !request.passes_holds && !arg::IsWoken::of(request) && step_of(request) == MoveStep::none;
+         !has_trait(request.op, op_table::kShowsSiblings | op_table::kReadsTime) &&
+         !reads_snapshot(request) && !request.forwarded && request.r == 0 && request.w == 0 &&
+         request.seen.empty() && !request.id && !request.needs_quorum && !request.passes_holds &&
+         !arg::IsWoken::of(request) && step_of(request) == MoveStep::none;
 }
 
 // Fetches the state from which the read points of these partitions are computed.

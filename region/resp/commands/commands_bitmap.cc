@@ -11,7 +11,6 @@
 #include "region/request/request_backup.h"
 #include "region/resp/commands/combined_bitmap.h"
 #include "region/resp/dispatch/commands.h"
-#include "region/resp/dispatch/portions.h"
 
 namespace atolldb::resp {
 namespace {
@@ -174,9 +173,44 @@ bool refuse_to_grow(Conversation& c, const CombinedBitmap& result, BytesView sou
                                    region::with_key_named(crdt::too_many_extents().message, source)));
 }
 
-// The sources are read one by one. Pages show one state only under a lock, and portions need a draft, so a
-// command that meets a large bitmap asks to be restarted as a transaction. If the driver cannot do that, the
-// command goes on with one request for each key.
+// Reads one source in pages, which show one state if they come from a draft or from one snapshot.
+class SourcePages {
+ public:
+  enum class Verdict : uint8_t { counts, is_read_again, is_torn };
+
+  SourcePages(Conversation& c, const Node& node, BytesView key, bool in_pages)
+      : c_(c), next_(in_pages ? request_of(Op::pieces, key) : read_at_once(node, key)) {
+    if (in_pages && c.is_buffered) ask_for_snapshot();
+  }
+
+  const Request& next() const { return next_; }
+
+  Verdict advance(const Response& response, const BitmapPage& page) {
+    const bool is_first = next_.args.empty();
+    if (is_first && page.next.empty()) return Verdict::counts;
+    // The command restarts before it opens a snapshot, which it would otherwise leave behind.
+    if (!c_.is_in_group && next_.value.empty()) {
+      c_.writes_portions |= crdt::length_in(page.piece.items.front()) > kExtentsAtOnce * crdt::kExtentBytes;
+      ask_for_snapshot();
+      return Verdict::is_read_again;
+    }
+    if (is_first) snapshot_ = response.number;
+    next_.args = {page.next};
+    return c_.is_in_group || (response.found && response.number == snapshot_) ? Verdict::counts
+                                                                              : Verdict::is_torn;
+  }
+
+ private:
+  void ask_for_snapshot() { next_.value = "bitop " + std::to_string(c_.random.next()); }
+
+  Conversation& c_;
+  Request next_;
+  int64_t snapshot_ = 0;
+};
+
+// The sources are read one by one. If a coordinator has no snapshot, the command begins again, and reads each
+// source with one request. Portions need a draft, so a command that meets a large bitmap asks to be restarted
+// as a transaction. If the driver cannot do that, one request writes the result.
 Routine bitop(Conversation& c, const Node& node) {
   using enum CombinedBitmap::Operation;
   const Bytes name = lower(c.words[1]);
@@ -184,23 +218,25 @@ Routine bitop(Conversation& c, const Node& node) {
   if (name == "not" && c.words.size() != 4)
     co_return c.reply.error("ERR BITOP NOT must be called with a single source key.");
   const bool has_draft = c.is_in_group || c.is_buffered;
-  const bool reads_pages = node.has_format_15() && (c.is_in_group || c.words.size() - 3 <= kLockedSourcesMax);
+  bool reads_pages = node.has_format_15();
   CombinedBitmap result;
   bool has_extents = false;
   size_t kept = 0;
   for (size_t at = 3; at < c.words.size(); ++at) {
     const auto operation = at == 3 || name == "or" ? any : name == "and" ? both : odd;
-    for (Request read = reads_pages ? request_of(Op::pieces, c.words[at]) : read_at_once(node, c.words[at]);
-         ;) {
-      Request sent = read;
+    for (SourcePages pages(c, node, c.words[at], reads_pages);;) {
+      Request sent = pages.next();
       const Response response = co_await c.ask(std::move(sent));
       if (c.failed(response)) co_return;
-      Result<BitmapPage> page = BitmapPage::of(read.op, response);
+      Result<BitmapPage> page = BitmapPage::of(pages.next().op, response);
       if (!page) co_return static_cast<void>(c.failed(region::rejected(page.error())));
-      if (!page->next.empty() && !has_draft) {
-        c.writes_portions |= crdt::length_in(page->piece.items.front()) > kExtentsAtOnce * crdt::kExtentBytes;
-        read = read_at_once(node, c.words[at]);
-        continue;
+      const SourcePages::Verdict verdict = pages.advance(response, *page);
+      if (verdict == SourcePages::Verdict::is_read_again) continue;
+      if (verdict == SourcePages::Verdict::is_torn) {
+        result = {};
+        reads_pages = has_extents = false;
+        at = 2;
+        break;
       }
       has_extents |= page->is_in_extents;
       result.add(operation, page->piece);
@@ -208,7 +244,6 @@ Routine bitop(Conversation& c, const Node& node) {
                  sizeof(uint64_t);
       if (refuse_to_grow(c, result, c.words[at], kept)) co_return;
       if (page->next.empty()) break;
-      read.args = {std::move(page->next)};
     }
     result.end_source(operation);
   }

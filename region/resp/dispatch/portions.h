@@ -7,9 +7,6 @@
 
 namespace atolldb::resp {
 
-// A BITOP across groups locks its sources, and reads them in pages, if it has at most this many.
-inline constexpr size_t kLockedSourcesMax = 128;
-
 inline constexpr size_t kElementsAtOnce = 4096;  // some 30 ms of a turn
 
 // Inside a transaction, a portion needs no round trip, and smaller portions let other keys be served sooner.

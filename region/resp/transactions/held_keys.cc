@@ -84,6 +84,8 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
         if (!accept(responses[i], is_part[i])) co_return;
         if (i < renewals) continue;
         if (is_part[i] && !unwrap(responses[i])) co_return;
+        // A lock makes the pages of a key show one state, as a snapshot does.
+        if (is_part[i] && asked[i - renewals].request.op == Op::pieces) responses[i].found = true;
         check.note(*queued.command, responses[i]);
         running.answer(asked[i - renewals].number, std::move(responses[i]), command.reply);
       }
@@ -231,6 +233,7 @@ region::Request HeldKeys::route(region::Request&& request, uint32_t command, Pro
     if (std::ranges::binary_search(pieces, command, {}, &Piece::command)) {
       GroupCall call = take_pieces(at->second, command);
       call.add(request);
+      Bytes().swap(request.value);  // The caller keeps the request until its response arrives.
       return part_of(std::move(call), protocol);
     }
   }

@@ -296,11 +296,9 @@ class Planner {
   void add_held(uint32_t index, const std::vector<KeyView>& keys) {
     const Command& command = *commands_[index].command;
     const bool renames = command.has(Command::kMoves) && command.has(Command::kIsolated);
-    // The pages of a ZRANGESTORE could miss a member whose score changes, and those of a BITOP could show
-    // half of a write.
-    const bool locks_all = command.has(Command::kIsolated) ||
-                           (command.is_in("sorted-set") && keys.size() == 2) ||
-                           (command.is_in("bitmap") && keys.size() - 1 <= kLockedSourcesMax);
+    // The pages of a ZRANGESTORE could miss a member whose score changes.
+    const bool locks_all =
+        command.has(Command::kIsolated) || (command.is_in("sorted-set") && keys.size() == 2);
     std::map<KeyView, uint32_t, KeyLess> places;  // for each group to lock, its first index in `keys`
     for (uint32_t place = 0; place < keys.size(); ++place)
       if (writes_key_at(command, place) || needs_hold(keys[place]) || locks_all)
