@@ -49,13 +49,20 @@ class Selections(BackupTest, SharedClusterTest):
         self.write("INCRBY a 100", "INCRBY {b} 200")
         self.done("backup --to saved")
         self.write("DEL a {b}", "INCR a", "INCR {b}", "SELECT 1", "INCRBY a 7")
-        self.assertIn("a separate restore", self.done("restore saved --database 0 --database 1:2 -y", status=1)[1])
         for later in (0, 1):
             self.assertIn('"a" in database 1 differs', self.done("restore saved --database 0:1 -y")[1])
             self.assertEqual(self.write("SELECT 1", "GET a"), b"7")
             self.assertEqual(self.write("SELECT 1", "INCR {b}"), 201 + later)
             self.done("restore saved --prefix {b} --prefix a --database 0 --database 1 -y")
             self.assertEqual(self.write("MGET a {b}"), [b"101", b"201"])
+
+    def test_one_restore_returns_a_database_and_copies_another(self) -> None:
+        self.write("INCRBY a 100", "SELECT 1", "INCRBY a 200", "SELECT 2", "INCRBY a 300")
+        self.done("backup --to saved")
+        self.write("FLUSHALL", "INCRBY a 7", "SELECT 1", "INCR a")
+        for _ in range(2):
+            self.done("restore saved --database 0:2 --database 1 --database 2:0 -y")
+            self.assertEqual([self.write(f"SELECT {n}", "GET a") for n in range(3)], [b"7", b"201", b"100"])
 
     def test_a_restore_deletes_only_what_both_selections_cover_in_the_target(self) -> None:
         self.write("MSET ka1 saved kb1 saved kc1 saved")
