@@ -15,6 +15,7 @@ crdt_with_canaries = files(
   'replica/extent_overlay.cc',
   'replica/extent_patch_writer.cc',
   'replica/extent_string.cc',
+  'replica/extent_versions.cc',
   'replica/extent_writer.cc',
   'replica/fencing.cc',
   'replica/key_rows.cc',

@@ -52,6 +52,11 @@ BitPlane BitPlane::of(BytesView bytes) {
   return plane;
 }
 
+BitPlane BitPlane::without(BitPlane other) const {
+  for (size_t word = 0; word < kPlaneWords; ++word) other.words[word] = words[word] & ~other.words[word];
+  return other;
+}
+
 void BitPlane::visit_runs(const std::function<void(size_t, BytesView)>& visit) const {
   for (size_t word = 0; word < kPlaneWords; ++word) {
     if (words[word] == 0) continue;
@@ -114,6 +119,13 @@ void Extent::set_bit(size_t bit, bool value, uint64_t lane) {
     count_flip(counts, bit);
   }
   if (value) count_flip(lanes_[lane], bit);
+}
+
+void Extent::set_bits(BitPlane ones, uint64_t lane) {
+  ones = ones.without(bits());
+  if (ones.is_zero()) return;
+  BitPlane& lowest = lanes_.try_emplace(lane, 1).first->second.front();
+  std::ranges::transform(lowest.words, ones.words, lowest.words.begin(), std::bit_or());
 }
 
 void Extent::overwrite(const BitPlane& bytes, Line new_line) {

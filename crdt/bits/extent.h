@@ -1,7 +1,7 @@
 #pragma once
 // An *extent* is one kibibyte of a string that is changed in place (rule 84 of
 // docs/internals/replication.md). The manual calls it a piece. Lanes and lines matter only while
-// regions change extents directly, which they do before the cluster has agreed on format 16.
+// regions change extents directly: before the cluster has agreed on format 16, and to restore a bitmap.
 //
 // A *lane* counts for each bit how often the bit was flipped, and lanes merge by the larger count, as in the
 // causal-length set (Yu and Rostad, 2020). A bit is 1 if its count is odd in any lane. A region sets bits in
@@ -34,6 +34,7 @@ struct BitPlane {
   char* data() { return reinterpret_cast<char*>(words.data()); }
   BytesView bytes() const { return {reinterpret_cast<const char*>(words.data()), kExtentBytes}; }
   bool is_zero() const { return words == BitPlane().words; }
+  BitPlane without(BitPlane other) const;
   // Visits the stretches between the zero words. No stretch begins or ends with a zero byte.
   void visit_runs(const std::function<void(size_t offset, BytesView run)>& visit) const;
 
@@ -65,6 +66,7 @@ class Extent {
 
   // Requires: `lane` is not 0, and only one region uses that lane.
   void set_bit(size_t bit, bool value, uint64_t lane);
+  void set_bits(BitPlane ones, uint64_t lane);
   void overwrite(const BitPlane& bytes, Line new_line);
   // Requires: both extents have the same line.
   void join(const Extent& other);

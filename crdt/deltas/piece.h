@@ -86,13 +86,15 @@ struct Piece {
   // The key's values do not expire together, so a put-back gives each value its saved time. All hidden pieces
   // of the exact form have this flag.
   bool has_own_times = false;
-  bool is_bitmap = false;  // The string merges bit by bit (saved_bitmap.h).
+  bool is_bitmap = false;        // The string merges bit by bit (saved_bitmap.h).
+  bool has_copied_sums = false;  // The string's values conflict even if they are equal (Live::is_copied_sum).
+  bool has_flags() const { return has_own_times || is_bitmap || has_copied_sums; }
   bool is_restorable() const { return state == State::shown || (state == State::hidden && has_own_times); }
   bool is_string() const { return kind == Kind::string || kind == Kind::extents; }
   friend bool operator==(const Piece&, const Piece&) = default;
   void fields(auto& io) {
     io(key, hash, kind, state, until_ms, items);
-    io.behind(has_own_times || is_bitmap, has_own_times, is_bitmap);
+    io.behind(has_flags(), has_own_times, is_bitmap, has_copied_sums);
   }
 };
 
@@ -167,9 +169,8 @@ struct PutBack {
   // The request itself names the key, because rights and routing depend on it.
   void fields(auto& io) {
     io(mode, time_ms, piece.kind, piece.state, piece.until_ms, piece.items);
-    const bool has_flags = piece.has_own_times || piece.is_bitmap;
-    io.behind(has_flags || !context_items.empty(), context_items);
-    io.behind(has_flags, piece.has_own_times, piece.is_bitmap);
+    io.behind(piece.has_flags() || !context_items.empty(), context_items);
+    io.behind(piece.has_flags(), piece.has_own_times, piece.is_bitmap, piece.has_copied_sums);
   }
 };
 

@@ -111,9 +111,16 @@ void BaseWriter::write(uint64_t offset, BytesView bytes) {
 }
 
 // A lane belongs to a layer, too, because a region may have flipped the bit in an earlier life of the key.
+uint64_t BaseWriter::lane() const { return layer_ + 2 * uint64_t{line_.region}; }
+
 void BaseWriter::set_bit(uint64_t bit, bool value) {
-  const uint64_t lane = layer_ + 2 * uint64_t{line_.region};
-  change(slot_at(bit / 8)).set_bit(bit % (8 * kExtentBytes), value, lane);
+  change(slot_at(bit / 8)).set_bit(bit % (8 * kExtentBytes), value, lane());
+}
+
+// The update repeats the reach, because it may overtake the write that has made room for its bits.
+void BaseWriter::set_bits(uint64_t slot, const BitPlane& ones) {
+  change(kReachSlot).end = length_;
+  change(slot).set_bits(ones, lane());
 }
 
 bool BaseWriter::add_original(uint64_t slot, const BitPlane& bits) {

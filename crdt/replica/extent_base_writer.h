@@ -32,9 +32,10 @@ class BaseWriter {
   // Makes the string at least this long.
   void grow(uint64_t length);
   void append(BytesView bytes);
-  // The next two functions require that the string is long enough.
+  // The next three functions require that the string is long enough.
   void write(uint64_t offset, BytesView bytes);
   void set_bit(uint64_t bit, bool value);
+  void set_bits(uint64_t slot, const BitPlane& ones);
   void finish();
 
  private:
@@ -45,6 +46,7 @@ class BaseWriter {
   };
 
   bool is_new() const { return purpose_ == Purpose::start || purpose_ == Purpose::copy; }
+  uint64_t lane() const;
   OpenSlot& open(uint64_t slot);
   Extent& change(uint64_t slot);
   void lengthen(uint64_t length);

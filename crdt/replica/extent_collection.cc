@@ -45,7 +45,7 @@ class LayerCollection {
       // A portion must not overtake the delete, whose dot is unknown. This mark is stable only after the
       // delete.
       LayerMark condemned = mark;
-      condemned.items = 1;
+      condemned.items = LayerMark::kCondemned;
       delta_.parts.push_back(condemned.rewritten(delta_.dot()));
     } else if (is_due || is_forced || (must_go && has_dropped(mark.layer))) {
       remove_portion(mark, has_root, head != shown.end() || any_head_names(expired_, mark.layer));
@@ -59,8 +59,10 @@ class LayerCollection {
   // A rootless layer keeps its mark until all regions have the delete. Until then a region may clear a
   // surviving bit in that layer, which would not count against the folded bit.
   bool awaits_delete(const ExtentString& string) const {
-    return std::ranges::any_of(string.rootless_layers(), [this](uint64_t layer) {
-      return !key_.stored(crdt::mark_row(layer)).live.empty();
+    if (string.rootless_layers().empty() || canary("bits_fold_before_delete")) return false;
+    return std::ranges::any_of(marks_of(key_), [&string](const LayerMark& mark) {
+      return mark.items != LayerMark::kDrained &&
+             std::ranges::count(string.rootless_layers(), mark.layer) > 0;
     });
   }
 

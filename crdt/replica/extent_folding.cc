@@ -1,6 +1,7 @@
 #include "crdt/replica/extent_folding.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "crdt/base/canary.h"
@@ -71,7 +72,9 @@ class PatchFold {
                        BaseWriter::Purpose::fold, delta_);
     for (const Patch& patch : shown_) extents.grow(bytes_for_bits(patch.to));
     for (const Patch& patch : shown_) {
-      if (patch.kind == Patch::Kind::growth) continue;
+      // A bit begins no line, so it merges with the bits that a restore adds concurrently.
+      if (patch.is_bit()) extents.set_bit(patch.from, patch.kind == Patch::Kind::set_bit);
+      if (patch.is_bit() || patch.kind == Patch::Kind::growth) continue;
       Bytes bytes = extents.read(patch.first / 8, patch.bytes.size());
       patch.apply(patch.first / 8, bytes);
       extents.write(patch.first / 8, bytes);
@@ -80,10 +83,10 @@ class PatchFold {
     lost_.journal(delta_, key.deadline());
     // Heads keep naming a marked layer, so its bits show in the regions that still lack this fold.
     for (const uint64_t layer : string_.rootless_layers())
-      if (has_surviving_bits(key, layer)) delta_.parts.push_back(mark_of_patches(key, layer, delta_.dot()));
+      if (has_surviving_bits(key, layer))
+        renew_mark(key, layer, allowed_.stable, delta_, LayerMark::kDrained);
     // If a delete races with this fold, the marks have the new extents collected.
-    for (const uint64_t layer : base.layers())
-      delta_.parts.push_back(mark_of_patches(key, layer, delta_.dot()));
+    for (const uint64_t layer : base.layers()) renew_mark(key, layer, allowed_.stable, delta_);
   }
 
   bool is_stable(const Dot& dot) const {
@@ -91,6 +94,11 @@ class PatchFold {
   }
 
  private:
+  bool has_stable_writes(const Patch& patch) const {
+    const auto has_stable_writer = [this](const Patch& one) { return is_stable(one.writer()); };
+    return is_stable(patch.dot) && has_stable_writer(patch) &&
+           std::ranges::all_of(patch.holes, has_stable_writer);
+  }
   bool is_full() const { return taken_.size() >= kPatchesOfFold; }
   bool is_taken(const Patch& patch) const { return taken_.contains({patch.row, patch.dot}); }
 
@@ -127,22 +135,41 @@ class PatchFold {
     stamp_ = std::max(stamp_, patch.stamp);
     const Fate fate = overlay_.fate(patch);
     if (fate == Fate::shown)
-      shown_.push_back(std::move(patch));
+      overlay_.close_lost_holes(shown_.emplace_back(std::move(patch)));
     else if (fate == Fate::lost)
       lost_.add(std::move(patch));
   }
 
+  // A transient version may have removed a version that lies beneath the patch. A region that still has that
+  // version would lay it over the folded patch.
+  bool awaits_rewrite(const Patch& patch) const {
+    if (patch.is_append() || canary("fold_overtakes_rewrite")) return false;
+    std::map<std::tuple<uint16_t, uint64_t, uint64_t>, std::pair<Hlc, bool>> next_versions;
+    overlay_.visit_ranges_between(patch.from, patch.to, [&](Patch&& other) {
+      if (other.is_bit() || other.is_copy() || other.order() < patch.order()) return true;
+      const std::pair version(other.stamp, other.role == Patch::Role::transient && !is_stable(other.dot));
+      auto& next = next_versions.try_emplace({other.region, other.from, other.to}, version).first->second;
+      next = std::min(next, version);
+      return true;
+    });
+    return std::ranges::any_of(next_versions, [](const auto& range) { return range.second.second; });
+  }
+
   // Takes the patch's write, or else pushes the writes that have to go first or to become stable. A set bit
-  // takes the concurrent clears along, because they would count without it.
-  void take_or_push(const Patch& patch, std::vector<Patch>& stack) {
+  // takes the concurrent clears along, and a start the equal starts, because they would count without it.
+  // Returns false if the patch has to wait.
+  bool take_or_push(const Patch& patch, std::vector<Patch>& stack) {
     const size_t before = stack.size();
     std::vector<Patch> together{patch};
+    bool meets_transient = false;
     const auto sort_out = [&](Patch&& other) {
+      meets_transient = meets_transient || other.role == Patch::Role::transient;
       if (is_taken(other) || (other.is_append() && overlay_.fate(other) != Fate::shown)) return true;
       if (other.order() < patch.order() ? !canary("fold_out_of_order")
                                         : !is_stable(other.dot) && other.is_concurrent_with(patch))
         stack.push_back(std::move(other));
       else if (other.order() == patch.order() ||
+               (other.is_same_start_as(patch) && overlay_.fate(patch) == Fate::shown) ||
                (patch.kind == Patch::Kind::set_bit && other.kind == Patch::Kind::clear_bit &&
                 other.is_concurrent_with(patch)))
         together.push_back(std::move(other));
@@ -150,8 +177,10 @@ class PatchFold {
     };
     const uint64_t from = patch.from - (patch.is_append() && patch.from > 0 ? 1 : 0);
     if (patch.kind != Patch::Kind::growth) overlay_.visit_between(from, patch.to, std::cref(sort_out));
-    if (stack.size() == before)
-      for (Patch& one : together) remove(std::move(one));
+    if (stack.size() > before) return true;
+    if (meets_transient && awaits_rewrite(patch)) return false;
+    for (Patch& one : together) remove(std::move(one));
+    return true;
   }
 
   // Returns false if the patch has to wait, or if the portion is full.
@@ -159,11 +188,10 @@ class PatchFold {
     for (std::vector<Patch> stack{patch}; !stack.empty();) {
       if (is_taken(stack.back())) {
         stack.pop_back();
-      } else if (is_full() || !is_stable(stack.back().dot) || stack.back().to > undecided_from_) {
+      } else if (is_full() || !has_stable_writes(stack.back()) || stack.back().to > undecided_from_ ||
+                 !take_or_push(Patch(stack.back()), stack)) {
         passed_ += patch.is_append() ? 0 : stack.size();
         return false;
-      } else {
-        take_or_push(Patch(stack.back()), stack);
       }
     }
     return true;

@@ -60,6 +60,13 @@ void settle_stubs(const KeyState& key, const std::vector<Live>& staying, const s
   }
 }
 
+bool has_needed_stub(const Live& root, const std::vector<Live>& siblings) {
+  const DotSet values = source_in(root).values;
+  return values.empty() || canary("conversion_outlives_delete") ||
+         std::ranges::any_of(siblings,
+                             [&values](const Live& l) { return is_stub(l) && values.contains(l.dot); });
+}
+
 }  // namespace
 
 // -- Rows
@@ -109,6 +116,18 @@ Part mark_of_patches(const KeyRows& key, uint64_t layer, const Dot& dot) {
   return mark.rewritten(dot);
 }
 
+// A delete that removes the new mark must have seen the updates of the replaced marks. Otherwise their rows
+// would stay without a mark.
+void renew_mark(const KeyRows& key, uint64_t layer, const DotSet& stable, Delta& delta, uint64_t items) {
+  LayerMark mark{.layer = layer, .state = MarkState::patched, .due_ms = kMarkDueInTurn, .items = items};
+  for (const Row row = key.stored(mark_row(layer)); const Live& l : row.live) {
+    const bool is_own = l.dot.actor == delta.dot().actor;
+    if (is_own || stable.contains(l.dot)) mark.dots.insert(l.dot);
+    if (is_own && !canary("mark_overtakes_mark")) delta.after.insert(l.dot);
+  }
+  delta.parts.push_back(mark.rewritten(delta.dot()));
+}
+
 std::vector<uint64_t> stored_layers(const KeyRows& key) {
   std::vector<uint64_t> layers;
   const auto visit = [&layers](BytesView at, BytesView row) {
@@ -146,10 +165,21 @@ LayerSource source_in(const Live& root) {
 
 bool is_rooted(const KeyState& key, uint64_t layer) {
   const std::optional<Live> root = root_of_layer(key, layer);
-  if (!root) return false;
-  const DotSet values = source_in(*root).values;
-  return values.empty() || canary("conversion_outlives_delete") ||
-         std::ranges::any_of(key.stubs(), [&values](const Live& stub) { return values.contains(stub.dot); });
+  return root && has_needed_stub(*root, key.stubs());
+}
+
+std::vector<Dot> heads_without_root(const Replica& replica, BytesView prefix, const Row& string) {
+  const auto has_root = [&](uint64_t layer) {
+    Row root = stored_row(replica.rows(), prefix, root_row(layer));
+    replica.sweeps().strip(prefix, root_row(layer), root);
+    return !root.live.empty() && has_needed_stub(root.live.front(), string.live);
+  };
+  std::vector<Dot> heads;
+  for (const Live& l : string.live)
+    if (may_have_patches(l) && !is_stub(l) && std::ranges::none_of(layers_of(l), has_root) &&
+        !canary("lost_change_gives_ttl"))
+      heads.push_back(l.dot);
+  return heads;
 }
 
 std::vector<Live> expired_heads(const KeyState& key) {

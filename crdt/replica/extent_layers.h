@@ -30,7 +30,9 @@ struct LayerMark {
   uint64_t layer = 0;
   State state = State::dropped;
   uint64_t due_ms = kMarkDueAtOnce;
-  // The mark of patches has one item if its writer has found that no string needs the layer.
+  // The mark of patches has so many items if its writer has found the layer without a root, and if its writer
+  // has folded surviving bits of that layer.
+  static constexpr uint64_t kCondemned = 1, kDrained = 2;
   uint64_t restore = 0, items = 0;  // A staged layer has so many items of this restore.
   uint64_t content = 0;             // This is the sum of the hashes of those items.
   DotSet dots = {};
@@ -41,6 +43,8 @@ struct LayerMark {
 
 std::vector<LayerMark> marks_of(const KeyRows& key);
 Part mark_of_patches(const KeyRows& key, uint64_t layer, const Dot& dot);
+// Adds such a mark to a change or a fold. The mark replaces only the `stable` marks and those of its actor.
+void renew_mark(const KeyRows& key, uint64_t layer, const DotSet& stable, Delta& delta, uint64_t items = 0);
 // Returns the layers that have rows, whether or not they have a head.
 std::vector<uint64_t> stored_layers(const KeyRows& key);
 // A root has the timestamp of the layer's start value.
@@ -52,6 +56,8 @@ struct LayerSource {
 Part new_root(uint64_t layer, const Dot& dot, Hlc of_start, Hlc now, const LayerSource& source);
 LayerSource source_in(const Live& root);
 bool is_rooted(const KeyState& key, uint64_t layer);
+// `string` is the stored string row of the key with this prefix. A walk's visitor may call this function.
+std::vector<Dot> heads_without_root(const Replica& replica, BytesView prefix, const Row& string);
 std::vector<Live> expired_heads(const KeyState& key);
 // A family is that of the empty string plus the hashes of the start value's extents. Zeros add nothing.
 uint64_t hash_of_extent(uint64_t slot, const BitPlane& bits);

@@ -160,7 +160,7 @@ bool LostPatches::add_orphan(const KeyState& key, Patch&& patch) {
   using enum Patch::Kind;
   is_orphan_ = true;
   if (patch.kind == clear_bit && std::ranges::all_of(key.string().live, &Live::is_head)) return true;
-  return patch.kind == growth || patch.kind == cut || add(std::move(patch));
+  return patch.is_copy() || patch.kind == growth || patch.kind == cut || add(std::move(patch));
 }
 
 std::vector<ExtentLoss> LostPatches::take() {

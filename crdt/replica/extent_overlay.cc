@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/extent_layers.h"
 
 namespace atolldb::crdt {
@@ -241,21 +242,49 @@ uint64_t Overlay::next_slot(uint64_t slot) const {
 
 // -- Fates
 
+std::vector<Patch> Overlay::equal_starts(const Patch& patch) const {
+  std::vector<Patch> starts;
+  if (patch.role == Patch::Role::start && !canary("equal_start_displaces"))
+    visit_ranges_between(patch.from, patch.from + 1, [&](Patch&& other) {
+      if (other.is_same_start_as(patch)) starts.push_back(std::move(other));
+      return true;
+    });
+  return starts;
+}
+
+// The earliest of equal starts stands for all of them.
+bool Overlay::repeats_start(const Patch& patch) const {
+  return std::ranges::any_of(equal_starts(patch), [&](const Patch& other) {
+    return other.order() < patch.order() && fate(other) == Fate::shown;
+  });
+}
+
 // A loser is moot if its own side has overwritten it without knowing the winner.
 Fate Overlay::fate_among_rivals(const Patch& patch) const {
+  if (repeats_start(patch)) return Fate::moot;
+  const std::vector<Patch> starts = equal_starts(patch);
+  const auto shares_start = [&](const Patch& other) {
+    const auto is_seen = [&](const Patch& start) {
+      return patch.order() < start.order() && other.has_seen(start);
+    };
+    return patch.role == Patch::Role::start ? std::ranges::any_of(starts, is_seen) : repeats_start(other);
+  };
   std::optional<Patch> winner;
   const auto find_winner = [&](Patch&& other) {
-    if (displaces(other, patch) && (other.is_append() ? fate(other) == Fate::shown : is_supported(other)))
+    if (displaces(other, patch) && (other.is_append() ? fate(other) == Fate::shown : is_supported(other)) &&
+        !shares_start(other))
       winner = std::move(other);
     return !winner;
   };
   if (!canary("loser_shows_in_part")) visit_foreign(patch, std::cref(find_winner));
   if (!winner && patch.kind != Patch::Kind::clear_bit) return Fate::shown;
+  if (patch.is_copy()) return winner ? Fate::moot : Fate::shown;
   const auto leaves_it = [&](Patch&& other) {
     if (other.kind == Patch::Kind::set_bit && patch.kind == Patch::Kind::clear_bit &&
         other.is_concurrent_with(patch))
       return canary("clear_beats_set");
-    return !winner || other.to < patch.to || !other.has_seen(patch) || !other.is_concurrent_with(*winner);
+    return !winner || other.is_copy() || other.to < patch.to || !other.has_seen(patch) ||
+           !other.is_concurrent_with(*winner);
   };
   if (!visit_ranges_between(patch.from, patch.from + 1, std::cref(leaves_it))) return Fate::moot;
   return winner ? Fate::lost : Fate::shown;
@@ -267,11 +296,17 @@ Fate Overlay::fate(const Patch& patch) const {
     const Run* run = find_run(patch.run);
     return run != nullptr && patch.to <= run->shown ? Fate::shown : Fate::lost;
   }
-  if (!is_supported(patch)) return Fate::lost;
+  if (!is_supported(patch)) return patch.is_copy() ? Fate::moot : Fate::lost;
   if (patch.to - patch.from <= kExtentBits) return fate_among_rivals(patch);
   const auto [known, is_new] = fates_of_wide_.try_emplace(patch.order());
   if (is_new) known->second = fate_among_rivals(patch);
   return known->second;
+}
+
+void Overlay::close_lost_holes(Patch& patch) const {
+  std::erase_if(patch.holes, [this](const Patch& hole) {
+    return is_awaited(*key_, {}, hole.original) || fate(hole) != Fate::shown || canary("copy_covers_folded");
+  });
 }
 
 bool Overlay::may_lose_ranges() const {
@@ -312,7 +347,7 @@ uint64_t Overlay::end() const {
 std::vector<Patch> Overlay::shown_between(uint64_t from, uint64_t to) const {
   std::vector<Patch> shown;
   visit_between(from, to, [&](Patch&& patch) {
-    if (fate(patch) == Fate::shown) shown.push_back(std::move(patch));
+    if (fate(patch) == Fate::shown) close_lost_holes(shown.emplace_back(std::move(patch)));
     return true;
   });
   // The order of set bits among each other does not matter, and an extent can have thousands.

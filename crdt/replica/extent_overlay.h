@@ -47,6 +47,8 @@ class Overlay {
   // Returns the end of the extents, or of the last patch that counts.
   uint64_t end() const;
   Fate fate(const Patch& patch) const;
+  // Removes those holes from a copy whose writes do not count.
+  void close_lost_holes(Patch& patch) const;
   // Returns false only if all ranges and bits count, or are moot.
   bool may_lose_ranges() const;
   // Returns whether the patch decides about a write of other bits, or depends on such a write.
@@ -89,6 +91,8 @@ class Overlay {
   bool visit_area(const Area& area, uint64_t from, uint64_t to, const PatchVisitor& visit) const;
   bool visit_appends(const Run& run, uint64_t from, uint64_t to, const PatchVisitor& visit) const;
   bool visit_foreign(const Patch& patch, const PatchVisitor& visit) const;
+  std::vector<Patch> equal_starts(const Patch& patch) const;
+  bool repeats_start(const Patch& patch) const;
   Fate fate_among_rivals(const Patch& patch) const;
 
   const KeyRows* key_ = nullptr;

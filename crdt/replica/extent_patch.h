@@ -8,6 +8,7 @@
 
 #include <functional>
 #include <tuple>
+#include <vector>
 
 #include "crdt/replica/key_rows.h"
 #include "crdt/rows/extent_ids.h"
@@ -28,7 +29,17 @@ struct Patch {
     append = 5,
     cut = 6,  // The appends of the run are lost from `from` on. Those up to `to` may have been removed.
   };
+  // On disk: never renumber.
+  enum class Role : uint8_t {
+    plain = 0,
+    start = 1,      // The range was written into an empty string. Equal starts are one write.
+    transient = 2,  // The region's next write of the same range removes this version.
+    // The patch repeats a transient version for another region, which has written over that version. It shows
+    // if that write beats the later versions, and is never a conflict.
+    copy = 3,
+  };
   Kind kind = Kind::range;
+  Role role = Role::plain;
   uint16_t region = 0;
   uint64_t from = 0, to = 0;  // These positions enclose the whole write.
   uint64_t first = 0;         // This patch begins here.
@@ -42,13 +53,21 @@ struct Patch {
   Hlc stamp = {};       // The timestamp exceeds those of the overlapping patches that the writer had.
   Dot dot = {};
   RowName row = {};
+  Dot original = {};    // A copy repeats a write of this update.
+  uint16_t keeper = 0;  // This region has made the copy.
+  // A copy spares the bits of these later writes, which may be folded before it arrives. They have no bytes,
+  // and ascend by `from`.
+  std::vector<Patch> holes = {};
 
   uint64_t end() const { return std::min(to, (first / kExtentBits + 1) * kExtentBits); }
   bool is_bit() const { return kind <= Kind::clear_bit; }
   bool is_append() const { return kind == Kind::append; }
+  bool is_copy() const { return role == Role::copy; }
+  const Dot& writer() const { return is_copy() ? original : dot; }
   bool has_range_of(const Patch& other) const { return from == other.from && to == other.to; }
   // Writes take effect in this order. The patches of one write have the same order.
-  auto order() const { return std::tuple(stamp, region, from, dot); }
+  auto order() const { return std::tuple(stamp, region, from, is_copy(), dot); }
+  bool is_same_start_as(const Patch& other) const;
   bool has_seen(const Patch& other) const;
   bool is_concurrent_with(const Patch& other) const;
   // Writes the patch over `out`, which holds the string's bytes from the byte `offset` on.
@@ -57,7 +76,8 @@ struct Patch {
   // The rows of an *area* have the same region, and patches of similar widths in the order of `first`.
   static constexpr std::array<uint64_t, 6> kWidthOfShape{1, 1, 1, 64, 1024, kExtentBits};
   uint64_t shape() const;
-  RowName row_in(uint64_t layer) const;
+  // Different `choice`s give a range or a bit different rows.
+  RowName row_in(uint64_t layer, uint64_t choice = 0) const;
   Part addition() const;
   Part removal() const;
   // Reads any bytes safely.

@@ -6,14 +6,11 @@
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
 #include "crdt/encoding/packed_dots.h"
+#include "crdt/replica/extent_versions.h"
 #include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
 namespace {
-
-// If a write loses, the earlier versions of its range show again. A rewrite keeps so many of the oldest
-// unfolded versions, and the latest one.
-constexpr size_t kOldestVersionsKept = 3;
 
 std::vector<Patch> patches_of_write(const Patch& write) {
   Patch shared = write;
@@ -50,37 +47,11 @@ void choose_run(const Overlay& overlay, const Overlay::Run* parent, uint64_t lay
     ++append.run;
 }
 
-// `earlier` has the patches with the range of a new write. If one of them has a rival with another range, it
-// stays, because its removal could change which writes count. So do its winners.
-void replace_versions(const Overlay& overlay, std::vector<Patch>&& earlier, LostPatches& lost, Delta& delta) {
-  std::ranges::sort(earlier, {}, [](const Patch& patch) { return std::pair(patch.order(), patch.first); });
-  std::vector<const Patch*> contested;
-  size_t versions = 0;
-  Fate fate = Fate::shown;
-  bool stays = true;
-  for (const Patch& patch : earlier) {
-    if (patch.first == patch.from) {
-      fate = overlay.fate(patch);
-      stays = fate == Fate::shown && !patch.is_bit() &&
-              (++versions <= kOldestVersionsKept || patch.order() == earlier.back().order());
-      const auto is_rival = [&patch](const Patch* other) { return other->is_concurrent_with(patch); };
-      if (!stays && overlay.has_unequal_rival(patch)) {
-        contested.push_back(&patch);
-        stays = true;
-      }
-      stays = stays || std::ranges::any_of(contested, is_rival) || canary("rewrites_pile_up");
-    }
-    if (stays) continue;
-    delta.parts.push_back(patch.removal());
-    if (fate == Fate::lost) lost.add(Patch(patch));
-  }
-}
-
 }  // namespace
 
-void PatchWriter::add(Patch::Kind kind, uint64_t from, uint64_t to, BytesView bytes) {
+void PatchWriter::add(Patch::Kind kind, uint64_t from, uint64_t to, BytesView bytes, Patch::Role role) {
   Patch& write = writes_[{from, to}];
-  write = {.kind = kind, .from = from, .to = to, .bytes = Bytes(bytes), .stamp = Hlc{++count_}};
+  write = {.kind = kind, .role = role, .from = from, .to = to, .bytes = Bytes(bytes), .stamp = Hlc{++count_}};
   // The neighbouring bits must not make equal fields differ.
   write.bytes.front() = static_cast<char>(write.bytes.front() & 0xff >> from % 8);
   write.bytes.back() = static_cast<char>(write.bytes.back() & 0xff << (8 - to % 8) % 8);
@@ -98,23 +69,18 @@ void PatchWriter::apply(uint64_t offset, Bytes& out) const {
     for (const Patch& patch : patches_of_write(*write)) patch.apply(offset, out);
 }
 
-// The writes of a draft share one dot, so each needs rows of its own. The timestamp chooses the rows.
-void PatchWriter::add_patches(const KeyState& key, uint64_t layer, const Patch& write, bool may_collide,
-                              Delta& delta) {
-  std::vector<Patch> patches = patches_of_write(write);
+// The writes of a draft share one dot, so each needs rows of its own.
+void PatchWriter::add_patches(const KeyState& key, uint64_t layer, std::vector<Patch> patches,
+                              bool may_collide, Delta& delta) {
   const auto is_taken = [&](const Patch& patch) {
     return rows_.contains(patch.row) || (may_collide && !key.stored(patch.row).live.empty());
   };
-  do {
-    for (Patch& patch : patches) {
-      patch.stamp = next_stamp_;
-      patch.row = patch.row_in(layer);
-    }
-    ++next_stamp_.value;
-  } while (!write.is_append() && std::ranges::any_of(patches, is_taken));
-  for (const Patch& patch : patches) {
+  for (Patch& patch : patches) {
+    uint64_t choice = patch.stamp.value;
+    do patch.row = patch.row_in(layer, choice++);
+    while (!patch.is_append() && is_taken(patch));
     delta.parts.push_back(patch.addition());
-    if (writes_.size() > 1) rows_.insert(patch.row);
+    if (writes_.size() > 1 || patch.is_copy()) rows_.insert(patch.row);
   }
 }
 
@@ -132,42 +98,45 @@ void PatchWriter::finish(const KeyState& key, const ExtentString& string, uint64
     const Overlay early(key, key.rootless_layers(), {}, 0, 0);
     for (const auto& [range, write] : writes_)
       early.visit_between(write.from, write.to, [&](Patch&& unseen) {
-        if (!unseen.is_bit()) known.erase(unseen.dot);
+        if (!unseen.is_bit() && !canary("unshown_range_counts_as_seen")) known.erase(unseen.writer());
         follow(unseen.stamp);
         return true;
       });
   }
-  Bytes seen;
-  Writer writer(seen);
-  write_packed(writer, known);
   std::map<Hlc, Patch*> in_order;
   for (auto& [range, write] : writes_) in_order[write.stamp] = &write;
-  LostPatches lost;
+  RangeVersions versions(key, overlay, delta);
   for (const auto& numbered : in_order) {
     Patch& write = *numbered.second;
     write.region = raw(key.replica().origin().region);
     write.dot = dot;
-    std::vector<Patch> versions;
-    bool may_collide = false;
+    std::vector<Patch> earlier;
+    bool may_collide = write.kind == Patch::Kind::growth;
     if (write.kind != Patch::Kind::growth) {
-      write.seen = seen;
       const Overlay::Run* parent = rest_on_run(overlay, write);
       if (parent != nullptr) follow(parent->last.stamp);
       if (write.is_append()) choose_run(overlay, parent, layer, write, delta);
       overlay.visit_between(write.from, write.to, [&](Patch&& other) {
         follow(other.stamp);
         may_collide = may_collide || key.replica().is_provisional(other.dot);
-        if (other.has_range_of(write) && !other.is_append()) versions.push_back(std::move(other));
+        if (other.is_copy()) known.insert(other.original);  // A copy may overtake its original.
+        versions.note_overwritten(other);
+        if (other.has_range_of(write) && !other.is_append()) earlier.push_back(std::move(other));
         return true;
       });
+      Writer writer(write.seen);
+      write_packed(writer, known);
     }
-    replace_versions(overlay, std::move(versions), lost, delta);
-    add_patches(key, layer, write, may_collide, delta);
+    versions.replace(std::move(earlier), write);
+    write.stamp = Hlc{next_stamp_.value++};
+    add_patches(key, layer, patches_of_write(write), may_collide, delta);
   }
-  lost.journal(delta, key.deadline());
-  // The marks of other nodes stay, because a delete may see this change without seeing theirs.
-  Part& mark = delta.parts.emplace_back(mark_of_patches(key, layer, dot));
-  mark.extra = restrict_to(mark.extra, [&dot](const Actor& actor) { return actor.node == dot.actor.node; });
+  // A copy stays in the layer of its original, so that it ends with that layer's root.
+  for (auto& [its_layer, copies] : versions.finish()) {
+    add_patches(key, its_layer, std::move(copies), true, delta);
+    if (its_layer != layer) renew_mark(key, its_layer, {}, delta);
+  }
+  renew_mark(key, layer, {}, delta);
 }
 
 }  // namespace atolldb::crdt

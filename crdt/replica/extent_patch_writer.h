@@ -12,7 +12,8 @@ namespace atolldb::crdt {
 class PatchWriter {
  public:
   // `bytes` begin with the byte that has the bit `from`. A command has at most one append.
-  void add(Patch::Kind kind, uint64_t from, uint64_t to, BytesView bytes);
+  void add(Patch::Kind kind, uint64_t from, uint64_t to, BytesView bytes,
+           Patch::Role role = Patch::Role::plain);
   // Writes the added bit fields over `out`, which holds the string's bytes from the byte `offset` on.
   void apply(uint64_t offset, Bytes& out) const;
   bool empty() const { return writes_.empty(); }
@@ -24,7 +25,8 @@ class PatchWriter {
  private:
   using Range = std::pair<uint64_t, uint64_t>;
 
-  void add_patches(const KeyState& key, uint64_t layer, const Patch& write, bool may_collide, Delta& delta);
+  void add_patches(const KeyState& key, uint64_t layer, std::vector<Patch> patches, bool may_collide,
+                   Delta& delta);
 
   // Each entry holds all bytes of its write. Until finish(), its timestamp only counts the writes.
   std::map<Range, Patch> writes_;

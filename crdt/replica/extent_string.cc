@@ -156,6 +156,18 @@ KeyState with_expanded_heads(const KeyState& key, uint64_t bytes_max) {
   return expanded;
 }
 
+// Programs before format 16 set no flag, but their writes of bytes leave a head without a reach.
+bool shows_bitmap(const KeyState& key) {
+  const Live* winner = winning_head(key.string());
+  if (winner == nullptr || family_of(*winner) != family_of_value({})) return false;
+  return std::ranges::all_of(key.string().live, [&](const Live& l) {
+    if (!are_of_one_family(l, *winner)) return true;
+    if ((l.value.front() & kHasWideWrites) != 0) return false;
+    return may_have_patches(l) || reach_of(l) > 0 ||
+           root_of_layer(key, layers_of(l).front()).value_or(Live()).hlc == l.hlc;
+  });
+}
+
 bool fits_one_value(const KeyState& key) {
   const std::optional<ExtentString> string = ExtentString::shown_by(key);
   return string && string->length() <= kValueBytesMax;

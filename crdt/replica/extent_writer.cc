@@ -83,6 +83,10 @@ Status add_extent_items(std::span<const PieceItem> items, ExtentWriter& string) 
   return ok();
 }
 
+uint64_t number_of_saved_string(const PutBack& put) {
+  return hash_of("saved", SavedPortion::of(put.context_items.front()).string).low;
+}
+
 Error extents_need_upgrade() {
   return {cause::kNeedsUpgrade, "strings can be stored in pieces once all nodes run version 0.6 or later"};
 }
@@ -211,6 +215,22 @@ void ExtentWriter::add_original(uint64_t slot, const BitPlane& bits) {
   has_changes_ = true;
 }
 
+// Bytes that a program before format 16 has written stay. Only a patch can undo the patch of a cleared bit.
+void ExtentWriter::add_bits(uint64_t slot, const BitPlane& bits) {
+  const uint64_t offset = offset_of_slot(slot);
+  const BitPlane missing = bits.without(BitPlane::of(stored_.bytes(offset, kExtentBytes)));
+  const ExtentSlot found = stored_.base().slot(slot);
+  if (missing.is_zero() || (!found.versions.empty() && found.versions.front().extent.line.stamp != 0)) return;
+  for (const Patch& patch : stored_.overlay().shown_between(8 * offset, 8 * offset + kExtentBits))
+    if (patch.is_bit() && (missing.bytes()[patch.from / 8 - offset] & 0x80 >> patch.from % 8) != 0)
+      write_bits(Patch::Kind::range, patch.from, patch.to, "\xff");
+  base_->grow(length_);
+  base_->set_bits(slot, missing);
+  has_changes_ = has_added_bits_ = true;
+}
+
+void ExtentWriter::join_family(uint64_t family) { family_ = family - content_; }
+
 Bytes ExtentWriter::read(uint64_t offset, size_t count) {
   Bytes out = uses_patches_ && !first_stamp_ ? stored_.bytes(offset, count) : base_->read(offset, count);
   out.resize(count);
@@ -225,21 +245,28 @@ void ExtentWriter::grow(uint64_t length) {
   if (!uses_patches_) base_->grow(length);
 }
 
-// Returns whether the write only prepares an empty string, and needs no patch.
+// Returns whether the write needs no range, because it is a start value or only makes room. A write makes
+// room if it puts zeros over unwritten zeros, up to the string's end or beyond.
 bool ExtentWriter::prepare(uint64_t offset, BytesView bytes) {
-  if (!uses_patches_ || length_ > 0) return false;
-  if (creates_key_ && offset == 0) {
+  const uint64_t end = offset + bytes.size();
+  if (!uses_patches_ || end < length_) return false;
+  const auto are_zeros = [](BytesView some) { return some.find_first_not_of('\0') == BytesView::npos; };
+  if (creates_key_ && offset == 0 && length_ == 0) {
     family_ = family_of_value(bytes);
     base_->start_with(Bytes(bytes));
-  } else if (bytes.find_first_not_of('\0') != BytesView::npos) {
+  } else if (are_zeros(bytes) && are_zeros(read(offset, length_ - std::min(length_, offset))) &&
+             stored_.overlay().visit_between(8 * offset, 8 * end, [](Patch&&) { return false; })) {
+    patches_.add(Patch::Kind::growth, 8 * end - 1, 8 * end, bytes.substr(0, 1));
+  } else {
     return false;
   }
-  grow(offset + bytes.size());
-  return true;
+  grow(end);
+  return has_changes_ = true;
 }
 
 void ExtentWriter::append(BytesView bytes) {
-  if (creates_key_ && prepare(0, bytes)) return;
+  if (length_ == 0 && prepare(0, bytes)) return;
+  has_wide_writes_ = true;
   uses_patches_ ? patches_.add(Patch::Kind::append, 8 * length_, 8 * (length_ + bytes.size()), bytes)
                 : base_->append(bytes);
   grow(length_ + bytes.size());
@@ -254,8 +281,12 @@ void ExtentWriter::write_bits(Patch::Kind kind, uint64_t from, uint64_t to, Byte
   has_changes_ = true;
   const bool is_bit = kind == Patch::Kind::range && to - from == 1;
   const bool is_one = (bytes.front() & 0x80 >> from % 8) != 0;
+  has_wide_writes_ = has_wide_writes_ || to - from > 1;
   if (is_bit) kind = is_one ? Patch::Kind::set_bit : Patch::Kind::clear_bit;
-  if (uses_patches_) return patches_.add(kind, from, to, bytes);
+  if (uses_patches_) {
+    const bool is_start = kind == Patch::Kind::range && stored_.length() == 0 && base_->length() == 0;
+    return patches_.add(kind, from, to, bytes, is_start ? Patch::Role::start : Patch::Role::plain);
+  }
   is_bit ? base_->set_bit(from, is_one) : base_->write(from / 8, bytes);
 }
 
@@ -279,6 +310,12 @@ Live ExtentWriter::next_head() const {
   if (key_.string().live.size() > 1)
     head.hlc = std::max(hlc_, Hlc{winning_head(key_.string())->hlc.value + 1});
   head.value = head_value(family, base_->writes_bytes() ? 0 : reach, layers, uses_patches_);
+  return head;
+}
+
+Live ExtentWriter::with_flags(Live head) const {
+  if (family_of(head) == family_of_value({}) && (has_wide_writes_ || (!first_stamp_ && !shows_bitmap(key_))))
+    head.value.front() |= kHasWideWrites;
   return head;
 }
 
@@ -317,10 +354,12 @@ void ExtentWriter::replace_values(std::optional<Live> head) {
 std::optional<Delta> ExtentWriter::finish() {
   if (!has_changes_) return std::nullopt;
   base_->finish();
-  if (length_ > std::max({stored_.length(), base_->length(), patches_.length()}))
+  // A patch marks the layer, so that added bits are collected if they race with a delete.
+  const bool needs_mark = has_added_bits_ && uses_patches_ && patches_.empty();
+  if (needs_mark || length_ > std::max({stored_.length(), base_->length(), patches_.length()}))
     patches_.add(Patch::Kind::growth, 8 * length_ - 1, 8 * length_, Bytes(1, '\0'));
   if (!patches_.empty()) patches_.finish(key_, stored_, layer_, hlc_, delta_);
-  if (first_stamp_ || !canary("change_keeps_head")) replace_values(next_head());
+  if (first_stamp_ || !canary("change_keeps_head")) replace_values(with_flags(next_head()));
   unite_parts(delta_);
   return std::move(delta_);
 }
@@ -330,6 +369,11 @@ Delta ExtentWriter::finish_staged() {
   if (clears_) replace_values(std::nullopt);
   unite_parts(delta_);
   return std::move(delta_);
+}
+
+Delta ExtentWriter::finish_as_sibling() {
+  delta_.parts.emplace_back(Part{.name = string_row()}).live.push_back(next_head());
+  return finish_staged();
 }
 
 Result<Mutation> store_extents(const KeyState& key, const std::vector<PieceItem>& items, bool clears,
@@ -345,21 +389,26 @@ Result<Mutation> store_extents(const KeyState& key, const std::vector<PieceItem>
   return Mutation{string.finish(), 1};
 }
 
+uint64_t number_of_restore(const Replica& replica, const PutBack& put) {
+  return number_of_saved_string(put) + raw(replica.origin().region);
+}
+
 // The pieces fill a staged layer, and only the last piece adds the head. The string's family is a hash of its
-// content, so regions that restore the same string do not conflict.
+// content, so regions that restore the same string do not conflict. A bitmap joins the other bitmaps, and
+// a hidden string stays a rival even of an equal value.
 Result<Mutation> put_back_extents(Replica& replica, const PutBack& put, Hlc stamp, const Dot& dot, Hlc hlc) {
   if (!replica.origin().has_extents) return extents_need_upgrade();
   const uint64_t until_ms = from_piece_time(put.piece.until_ms);
   if (until_ms <= hlc.wall_ms()) return put_back_result(PutBackResult::expired);
-  KeyState key(replica, put.piece.key, KeyState::to_read);
-  if (put.piece.state == Piece::State::hidden) key.set_values_aside();
+  const KeyState key(replica, put.piece.key, KeyState::to_read);
+  const bool is_hidden = put.piece.state == Piece::State::hidden;
   if (put.context_items.empty()) return add_copied_extents(key, put.piece, dot, hlc);
   const SavedPortion portion = SavedPortion::of(put.context_items.front());
   const bool is_first = is_length_item(put.piece.items.front()), replaces = put.mode == PutBackMode::replace;
-  const uint64_t saved = hash_of("saved", portion.string).low;
+  const uint64_t saved = number_of_saved_string(put);
   const Live* head = winning_head(key.string());
   const std::optional<Live> restored = head != nullptr ? root_of_restore(key, *head, saved) : std::nullopt;
-  if (!replaces && key.type() != Type::none)
+  if (!replaces && !is_hidden && key.type() != Type::none)
     return put_back_result(restored ? PutBackResult::equal : PutBackResult::other_list);
 
   // The clear of a collection may take the staged layer along, so it comes first.
@@ -367,20 +416,24 @@ Result<Mutation> put_back_extents(Replica& replica, const PutBack& put, Hlc stam
   const bool clears = replaces && is_first && (portion.is_last || has_collection);
   ExtentWriter string(key, dot, hlc);
   LayerMark mark{.state = LayerMark::State::staged,
-                 .restore = saved + raw(replica.origin().region),
+                 .restore = number_of_restore(replica, put),
                  .items = portion.items_before};
   if (const auto staged = clears ? std::nullopt : resume_staged(key, mark, saved, until_ms, string)) {
     mark = *staged;
   } else if (is_first) {
     string.begin(length_in(put.piece.items.front()), stamp, until_ms, clears, saved);
-  } else if (restored && restored->hlc == head->hlc) {
+  } else if (head != nullptr &&
+             (restored ? restored->hlc == head->hlc : put.piece.is_bitmap && head->hlc == stamp)) {
     return put_back_result(PutBackResult::equal);
   } else {
     return {Errc::invalid, "the node lacks the earlier pieces of the string; run the command again"};
   }
   if (Status added = add_extent_items(put.piece.items, string); !added) return added.error();
   const bool shows = portion.is_last || canary("restore_shows_beginning");
-  Delta delta = shows ? string.finish().value_or(Delta()) : string.finish_staged();
+  if (is_hidden || put.piece.is_bitmap) string.join_family(is_hidden ? saved : family_of_value({}));
+  Delta delta = !shows      ? string.finish_staged()
+                : is_hidden ? string.finish_as_sibling()
+                            : string.finish().value_or(Delta());
   mark.layer = string.layer();
   mark.content = string.content();
   mark.items = std::max<uint64_t>(mark.items, portion.items_before + put.piece.items.size());
@@ -388,7 +441,8 @@ Result<Mutation> put_back_extents(Replica& replica, const PutBack& put, Hlc stam
   if (!shows || !mark.dots.empty()) delta.parts.push_back(shows ? mark.removal() : mark.rewritten(dot));
   if (!canary("head_overtakes_pieces")) delta.after.join(mark.dots);
   unite_parts(delta);
-  if ((shows || clears) && (replica.dated() || until_ms != kNever)) date(replica, delta, until_ms, false);
+  if ((shows || clears) && (replica.dated() || until_ms != kNever))
+    date(replica, delta, until_ms, is_hidden && key.has_value());
   return Mutation{std::move(delta), static_cast<int64_t>(PutBackResult::written)};
 }
 

@@ -43,16 +43,23 @@ class ExtentWriter {
   void write_bits(Patch::Kind kind, uint64_t from, uint64_t to, BytesView bytes);
   // Adds bytes with which the string has begun, unless the slot has a value.
   void add_original(uint64_t slot, const BitPlane& bits);
+  // Sets the bits in the extent itself, so that they need no patches. Requires: the string is long enough.
+  void add_bits(uint64_t slot, const BitPlane& bits);
+  // Gives a string that has just begun another family than that of its bytes.
+  void join_family(uint64_t family);
 
   // Returns nothing if the string is unchanged.
   std::optional<Delta> finish();
   // Returns the update without a head, so that no read shows its extents.
   Delta finish_staged();
+  // Returns an update that adds a string that has just begun, and removes no value.
+  Delta finish_as_sibling();
 
  private:
   void open_layer(Hlc of_start, uint64_t until_ms, const LayerSource& source);
   bool prepare(uint64_t offset, BytesView bytes);
   Live next_head() const;
+  Live with_flags(Live head) const;
   void replace_values(std::optional<Live> head);
 
   const KeyState& key_;
@@ -64,6 +71,7 @@ class ExtentWriter {
   uint64_t family_ = 0, content_ = 0;  // The head's family is their sum.
   std::optional<Hlc> first_stamp_;     // This is set if the string has no head yet.
   bool clears_ = false, creates_key_ = false, has_changes_ = false;
+  bool has_wide_writes_ = false, has_added_bits_ = false;
   std::vector<Live> stubs_;
   Delta delta_;
   std::unique_ptr<BaseWriter> base_;
@@ -73,6 +81,8 @@ class ExtentWriter {
 // Replaces the key by the string that has these items (crdt/deltas/extent_items.h). See begin() for `clears`.
 Result<Mutation> store_extents(const KeyState& key, const std::vector<PieceItem>& items, bool clears,
                                const Dot& dot, Hlc hlc);
+// Returns the number by which the marks of this region's staged layers name the saved string.
+uint64_t number_of_restore(const Replica& replica, const PutBack& put);
 // Implements put_back() for a checked piece of the kind `extents`. `stamp` is the timestamp for a new head.
 Result<Mutation> put_back_extents(Replica& replica, const PutBack& put, Hlc stamp, const Dot& dot, Hlc hlc);
 

@@ -190,12 +190,6 @@ uint64_t KeyState::deadline() const {
 
 // -- Building deltas
 
-void KeyState::set_values_aside() {
-  for (Live& l : std::exchange(string_.row.live, {})) insert_sorted(rootless_heads_, std::move(l));
-  totals_.clear();
-  first_collection_ = nullptr;
-}
-
 Part KeyState::seen_item(const RowName& row_name, const Row& row) const {
   Part part = seen_part(row_name, row);
   if (const DotSet& excluded = header_.row.context; !excluded.empty())

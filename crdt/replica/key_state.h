@@ -79,8 +79,6 @@ class KeyState : public KeyRows {
 
   // -- Building deltas
 
-  // Makes the key look absent. An update that is built from it leaves the present values standing.
-  void set_values_aside();
   // Returns a part that has seen everything that this replica has of the item, and adds nothing (rule 1).
   Part seen_item(const RowName& row_name, const Row& row) const;
   // Returns an update that removes the key's value. Its parts are not sorted.

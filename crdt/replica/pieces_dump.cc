@@ -8,7 +8,6 @@
 #include "crdt/replica/list_versions.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
-#include "crdt/replica/saved_bitmap.h"
 #include "crdt/replica/saved_item.h"
 #include "crdt/rows/field_ttls.h"
 
@@ -60,7 +59,10 @@ size_t bytes_in(const PieceItem& item) {
 class KeyDump {
  public:
   KeyDump(const KeyState& key, const DumpPosition& from, DumpForm form)
-      : key_(key), form_(form), from_(from), until_ms_(to_piece_time(key_.deadline())) {}
+      : key_(key),
+        form_(form),
+        from_(from),
+        until_ms_(to_piece_time(is_exact_ ? deadline_to_save(key) : key.deadline())) {}
 
   DumpedKey read() {
     if (shown_type_ == Type::extents && is_due(0)) read_extents();
@@ -152,6 +154,8 @@ class KeyDump {
         position.skip == 0 ? &piece_of(type, to_piece_time(row.live.front().until_ms)) : nullptr;
     SavedItem saved = save_item(key_, type, std::move(row), first != nullptr ? first->until_ms : 0);
     if (first != nullptr) {
+      first->has_copied_sums = type == Type::string && saved.item.values.size() > 1 &&
+                               std::ranges::any_of(key_.string().live, &Live::is_copied_sum);
       add(*first, std::move(saved.item));
       ++position.skip;
     }
@@ -167,8 +171,7 @@ class KeyDump {
   }
 
   void save_extents(const SavedItem::Further& sibling, const Live& head, DumpPosition position) {
-    KeyState alone = key_;
-    std::erase_if(alone.string().live, [&head](const Live& l) { return !are_of_one_family(l, head); });
+    const KeyState alone = family_until_end_of(key_, head);
     Piece& piece = begin_piece(Type::extents, Piece::State::hidden, sibling.expiry.key_ms);
     walk_extent_items(alone, slot_in(position.row), [&](const RowName& name, Row&& row) {
       position.row = name.id;

@@ -62,6 +62,7 @@ Result<std::vector<Live>> values_of(PieceItem& item, const PutBack& put, const D
   std::vector<Live> out(item.value_count(), {.dot = dot});
   for (size_t i = 0; i < out.size(); ++i) {
     const PieceExpiry expiry = expiry_of(put.piece, item, canary("put_back_with_one_expiry") ? 0 : i);
+    out[i].is_copied_sum = put.piece.has_copied_sums;
     out[i].until_ms = from_piece_time(expiry.key_ms);
     out[i].field_until_ms = from_piece_time(expiry.field_ms);
   }
@@ -196,6 +197,11 @@ class PutBackUpdate {
       return with_result(*result);
     if (Status fits = check_room_for_sibling(replica_, row, wanted.values.front()); !fits)
       return fits.error();
+    // Without the mark, a sibling that equals the start value of a string in extents would merge with it.
+    Live& sibling = wanted.values.front();
+    for (const Live& l : key_.string().live)
+      if (type_ == Type::string && may_have_patches(l) && family_of(l) == family_of_value(sibling.value))
+        sibling.is_copied_sum = true;
     Delta delta = key_.begin_delta(dot_);
     delta.contexts.push_back(key_.clock());
     delta.parts.push_back({.name = wanted.row, .live = std::move(wanted.values), .subject = wanted.name});
@@ -377,11 +383,11 @@ Result<Mutation> put_back(Replica& replica, PutBack&& put, const Dot& dot, Hlc h
     const Result<Hlc> stamp = stamp_of(put.piece.items.front().values.front(), put, hlc);
     if (!stamp) return stamp.error();
     if (is_hidden) return put_back_hidden_extents(replica, put, *stamp, dot, hlc);
-    if (put.piece.is_bitmap)
-      if (std::optional<Mutation> merged = put_back_bits(replica, put, *stamp, dot, hlc))
-        return std::move(*merged);
+    if (goes_back_as_bitmap(replica, put, hlc))
+      return put_back_bitmap(replica, std::move(put), *stamp, dot, hlc);
     if (put.piece.kind == Piece::Kind::extents) return put_back_extents(replica, put, *stamp, dot, hlc);
   }
+  put.piece.has_copied_sums &= put.piece.kind == Piece::Kind::string && replica.origin().marks_sums;
   auto wanted = wanted_items(put, dot, hlc);
   if (!wanted) return wanted.error();
   if (wanted->empty()) return with_result(PutBackResult::expired);

@@ -2,6 +2,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/replica/extent_layers.h"
 
 namespace atolldb::crdt {
 
@@ -18,10 +19,11 @@ void ReadTime::lay_over(const ReadTime& base) {
 
 void ReadTime::enter_key(const Replica& replica, BytesView prefix, const Row& string) {
   prefix_ = prefix;
-  of_key_ = Lifetimes(string, now_ms_, [this, &replica](const TimerScope& scope) {
+  const auto holds_anchor = [this, &replica](const TimerScope& scope) {
     has_checked_anchor = true;
     return is_anchored(replica, prefix_, scope);
-  });
+  };
+  of_key_ = Lifetimes(string, now_ms_, holds_anchor, heads_without_root(replica, prefix, string));
 }
 
 Lifetimes& ReadTime::lifetimes(const Replica& replica, BytesView prefix) {

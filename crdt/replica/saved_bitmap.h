@@ -1,8 +1,6 @@
 #pragma once
-// Puts a saved bitmap back bit by bit, so that it unites with the bitmap that clients have begun since the
-// backup, as the bitmaps of two regions do (rule 9 of docs/internals/backup.md).
-
-#include <optional>
+// Puts a saved bitmap back so that it unites with the bitmap that clients have begun since the backup, as the
+// bitmaps of two regions do (rule 9 of docs/internals/backup.md).
 
 #include "crdt/deltas/piece.h"
 #include "crdt/replica/key_state.h"
@@ -10,11 +8,9 @@
 
 namespace atolldb::crdt {
 
-// Returns whether the key shows a string in extents that SETBIT has created, and has also changed last.
-bool shows_bitmap(const KeyState& key);
-
-// Returns nothing if the checked piece has to be put back like any other string. `stamp` is its timestamp.
-std::optional<Mutation> put_back_bits(Replica& replica, const PutBack& put, Hlc stamp, const Dot& dot,
-                                      Hlc hlc);
+// Returns false if the checked piece has to be put back like any other string.
+bool goes_back_as_bitmap(const Replica& replica, const PutBack& put, Hlc now);
+// Requires: goes_back_as_bitmap(). `stamp` is the bitmap's timestamp.
+Result<Mutation> put_back_bitmap(Replica& replica, PutBack&& put, Hlc stamp, const Dot& dot, Hlc hlc);
 
 }  // namespace atolldb::crdt

@@ -1,13 +1,14 @@
 #include "crdt/replica/saved_item.h"
 
 #include <algorithm>
+#include <map>
 #include <span>
+#include <tuple>
 #include <utility>
 
 #include "crdt/replica/extent_string.h"
 #include "crdt/replica/list_versions.h"
 #include "crdt/replica/replica.h"
-#include "crdt/replica/saved_bitmap.h"
 #include "crdt/rows/field_ttls.h"
 
 namespace atolldb::crdt {
@@ -34,19 +35,43 @@ void date_earlier_sums(const KeyState& key, const RowName& name, Row& row) {
   }
 }
 
+// An equal start value, or bits that have survived a delete, can expire at another time than the rest of
+// their family. The family then gets one value for each string that it will show.
+void add_values_of_family(const KeyState& key, const Live& leader, std::vector<Live>& values) {
+  std::map<uint64_t, const Live*> ends{{leader.until_ms, &leader}};
+  for (const Live& l : key.string().live)
+    if (are_of_one_family(l, leader)) ends.emplace(l.until_ms, &l);
+  const bool has_rivals = !std::ranges::all_of(key.string().live, std::bind_front(are_of_one_family, leader));
+  std::optional<std::tuple<std::vector<uint64_t>, std::vector<uint64_t>, uint64_t, Hlc>> previous;
+  for (const auto& [end_ms, ending] : ends) {
+    const KeyState family = family_until_end_of(key, *ending);
+    const Live& head = *winning_head(family.string());
+    const ExtentString string(family, head);
+    const bool is_whole = string.base().layers().empty() && string.rootless_layers().empty();
+    const std::tuple state(string.base().layers(), string.rootless_layers(),
+                           is_whole ? reach_of(head) : string.length(), has_rivals ? head.hlc : Hlc());
+    if (previous == state) {
+      values.back().until_ms = end_ms;
+      continue;
+    }
+    Live value = *ending;
+    value.hlc = previous ? std::min(head.hlc, Hlc{values.back().hlc.value - 1}) : head.hlc;
+    if (is_whole || string.length() <= kWholeStringBytesMax) {
+      value.form = ValueForm::expanded;
+      value.value = is_whole ? key.stored_string().find(head.dot)->value : string.bytes(0, string.length());
+    }
+    values.push_back(std::move(value));
+    previous = state;
+  }
+}
+
 Row string_row_to_save(const KeyState& key) {
   const std::vector<const Live*> heads = leading_heads(key.string());
   if (heads.empty()) return piece_type(Type::string).held(key, string_row());
   KeyState plain = key;
   std::erase_if(plain.string().live, std::mem_fn(&Live::is_head));
   Row row = piece_type(Type::string).held(plain, string_row());
-  for (const Live* head : heads) {
-    Live& value = row.live.emplace_back(*head);
-    const ExtentString string(key, *head);
-    if (string.length() > kWholeStringBytesMax) continue;
-    value.form = ValueForm::expanded;
-    value.value = string.bytes(0, string.length());
-  }
+  for (const Live* head : heads) add_values_of_family(key, *head, row.live);
   return row;
 }
 
@@ -120,6 +145,21 @@ Row row_to_save(const KeyState& key, Type type, const RowName& name) {
   if (key.altered())
     for (const HeldRow& total : key.totals()) date_earlier_sums(key, total.name, row);
   return row;
+}
+
+uint64_t deadline_to_save(const KeyState& key) {
+  const Live* winner = winning_head(key.string());
+  if (winner == nullptr || key.string().live.size() == 1) return key.deadline();
+  std::vector<Live> values;
+  add_values_of_family(key, *winner, values);
+  return values.front().until_ms;
+}
+
+KeyState family_until_end_of(const KeyState& key, const Live& head) {
+  KeyState family = key;
+  std::erase_if(family.string().live,
+                [&head](const Live& l) { return !are_of_one_family(l, head) || l.until_ms < head.until_ms; });
+  return family;
 }
 
 SavedItem save_item(const KeyState& key, Type type, Row&& row, uint64_t until_ms) {

@@ -23,6 +23,10 @@ struct SavedItem {
 
 // Returns what the key holds of an item, with the expiry times that count. Long strings stay heads.
 Row row_to_save(const KeyState& key, Type type, const RowName& name);
+// Returns the expiry time of the key's shown pieces.
+uint64_t deadline_to_save(const KeyState& key);
+// Returns the key with only those heads of the family that last as long as `head`.
+KeyState family_until_end_of(const KeyState& key, const Live& head);
 // `until_ms` is the expiry time of the item's piece. Requires: the row has a live dot.
 SavedItem save_item(const KeyState& key, Type type, Row&& row, uint64_t until_ms);
 // Returns whether the row has the value to which save_item() has given this timestamp.

@@ -106,8 +106,10 @@ inline std::vector<uint64_t> layers_of(const Live& sibling) {
   return layers;
 }
 inline bool may_have_patches(const Live& sibling) {
-  return sibling.is_head() && sibling.value.front() != '\0';
+  return sibling.is_head() && (sibling.value.front() & 1) != 0;
 }
+// This flag of a head's first byte says that a string of zeros has had a write of more than one bit.
+inline constexpr char kHasWideWrites = 2;
 // A *stub* is what a conversion leaves of a whole value: a head without layers under the value's own dot. No
 // read shows a stub, and it never expires. Whoever removes the value removes the stub.
 inline bool is_stub(const Live& sibling) { return sibling.superseded && sibling.is_head(); }

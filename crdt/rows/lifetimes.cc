@@ -83,19 +83,22 @@ bool depends_on_anchor(const Timer& timer, const Live& l) {
          lived_at(timer.since, l) && !timer.scope->seen.contains(l.dot);
 }
 
-Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_anchor)
+Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_anchor,
+                     const std::vector<Dot>& rootless)
     : now_ms_(now_ms), timers_(string.timers), holds_anchor_(std::move(holds_anchor)) {
+  const auto is_rootless = [&rootless](const Live& l) { return std::ranges::count(rootless, l.dot) > 0; };
   for (const Live& l : string.live) {
     const auto names_it = [&](const Timer& timer) { return names(timer, l.dot); };
-    if (l.timed && std::ranges::none_of(string.timers, names_it)) timers_.push_back(timer_of(l));
+    if (l.timed && !is_rootless(l) && std::ranges::none_of(string.timers, names_it))
+      timers_.push_back(timer_of(l));
   }
   if (timers_.empty() && string.live.size() < 2) return;
   for (const Live& l : string.live)
     siblings_.push_back({l.dot, l.hlc, l.until_ms, l.renewed_ms,
-                         canary("kept_ttl_not_extended") ? 0 : l.since_ms, kin_of(l),
-                         name_by_root(string, l)});
+                         canary("kept_ttl_not_extended") ? 0 : l.since_ms, kin_of(l), false, is_rootless(l)});
+  for (size_t i = 0; i < siblings_.size(); ++i) siblings_[i].is_reached_by_root = name_by_root(string, i);
   for (size_t i = 0; i < siblings_.size(); ++i)
-    if (name_created(string, string.live[i])) siblings_[i].is_reached_by_root = true;
+    if (name_created(string, i)) siblings_[i].is_reached_by_root = true;
   for (size_t i = siblings_.size(); i-- > 0;)
     if (is_stub(string.live[i])) siblings_.erase(siblings_.begin() + static_cast<ptrdiff_t>(i));
   std::ranges::sort(timers_, {}, &Timer::since);
@@ -104,7 +107,8 @@ Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_ancho
 // A write that has created the string would have kept the TTL of any value that it had found (rule 12). Adds
 // a timer that gives `l` the first such TTL, unless a timer names `l` already. Returns whether it has added
 // one.
-bool Lifetimes::name_created(const Row& string, const Live& l) {
+bool Lifetimes::name_created(const Row& string, size_t sibling) {
+  const Live& l = string.live[sibling];
   const auto names_it = [&](const Timer& timer) { return names(timer, l.dot); };
   if (l.until_ms != kNever || !l.was_created_before(kNever) || std::ranges::any_of(timers_, names_it))
     return false;
@@ -112,9 +116,10 @@ bool Lifetimes::name_created(const Row& string, const Live& l) {
   const auto is_first = [&](uint64_t end_ms) {
     return end_ms < first.until_ms && l.was_created_before(end_ms);
   };
-  for (const Live& other : string.live) {
+  for (size_t i = 0; i < siblings_.size(); ++i) {
+    const Live& other = string.live[i];
     const uint64_t end_ms = named_end(other.dot, other.until_ms);
-    if (is_stub(other) || !is_first(end_ms)) continue;
+    if (is_stub(other) || !siblings_[i].affects(siblings_[sibling]) || !is_first(end_ms)) continue;
     first = timer_of(other);
     first.until_ms = end_ms;
   }
@@ -130,7 +135,8 @@ bool Lifetimes::name_created(const Row& string, const Live& l) {
 
 // Adds a timer that names `l` for each timer or sibling that has given a TTL to the root of `l` (rule 12).
 // Returns whether only such timers name `l`.
-bool Lifetimes::name_by_root(const Row& string, const Live& l) {
+bool Lifetimes::name_by_root(const Row& string, size_t sibling) {
+  const Live& l = string.live[sibling];
   if (l.until_ms != kNever || l.basis.empty()) return false;
   const auto names_it = [&](const Timer& timer) { return names(timer, l.dot); };
   const bool is_seen = std::ranges::any_of(timers_, names_it);
@@ -143,9 +149,10 @@ bool Lifetimes::name_by_root(const Row& string, const Live& l) {
     if (!timer.is_closed() && !names_it(timer) && std::ranges::any_of(l.basis, has_seen))
       timers_.emplace_back(timer).names = {l.dot};
   }
-  for (const Live& other : string.live) {
+  for (size_t i = 0; i < siblings_.size(); ++i) {
+    const Live& other = string.live[i];
     const auto names_other = [&](const Timer& timer) { return names(timer, other.dot); };
-    if (other.until_ms != kNever && l.shares_root_with(other) &&
+    if (other.until_ms != kNever && l.shares_root_with(other) && siblings_[i].affects(siblings_[sibling]) &&
         std::ranges::none_of(string.timers, names_other))
       timers_.emplace_back(timer_of(other)).names = {l.dot};
   }
@@ -161,7 +168,7 @@ Lifetimes::Reach Lifetimes::reach(size_t index, RowTag tag, const Live& l) const
   const bool has_seen = timer.scope && timer.scope->seen.contains(l.dot);
   if (timer.is_closed()) return has_seen ? Reach::known : Reach::none;
   const auto is_named = [&](const Sibling& one) {
-    return (has_seen || lived_at(one.hlc, l)) && names(timer, one.dot);
+    return !one.is_rootless && (has_seen || lived_at(one.hlc, l)) && names(timer, one.dot);
   };
   if (!timer.names.empty() && std::ranges::none_of(siblings_, is_named)) return Reach::none;
   if (has_seen) return Reach::known;
@@ -246,7 +253,7 @@ Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
   for (const Sibling& one : siblings_) {
     const bool named = std::ranges::any_of(
         timers_, [&](const Timer& timer) { return is_about(timer, tag, l) && names(timer, one.dot); });
-    if (!named && lived_at(one.hlc, l) && one.renewed_ms < by_timers)
+    if (!named && !one.is_rootless && lived_at(one.hlc, l) && one.renewed_ms < by_timers)
       given->until_ms = std::max(given->until_ms, std::min(one.until_ms, l.until_ms));
   }
   given->is_concurrent = given->is_concurrent && given->until_ms < l.until_ms;
@@ -266,6 +273,7 @@ uint64_t Lifetimes::extended_end(const Sibling& sibling) const {
           is_before(timer.since, until_ms))
         until_ms = std::max(until_ms, timer.until_ms);
     for (const Sibling& other : siblings_) {
+      if (!other.affects(sibling)) continue;
       const bool is_united = sibling.kin != 0 && sibling.kin == other.kin && is_before(other.hlc, until_ms) &&
                              other.renewed_ms < until_ms;
       if (is_united || (keeps && other.since_ms != 0 && other.since_ms < until_ms))
@@ -280,7 +288,8 @@ Lifetimes::Expiry Lifetimes::expiry_of_value(RowTag tag, const Live& l) const {
   Expiry out = expiry_by_timers(tag, l);
   for (const Sibling& one : siblings_) {
     if (tag == RowTag::string && one.dot == l.dot) return {extended_end(one), one.is_reached_by_root};
-    if (tag != RowTag::total || one.since_ms == 0 || one.since_ms >= out.until_ms) continue;
+    if (tag != RowTag::total || one.is_rootless || one.since_ms == 0 || one.since_ms >= out.until_ms)
+      continue;
     const uint64_t named_ms = named_end(one.dot, one.until_ms), extended_ms = extended_end(one);
     if (l.renewed_ms < named_ms && named_ms < extended_ms) out.until_ms = std::max(out.until_ms, extended_ms);
   }

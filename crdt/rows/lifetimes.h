@@ -33,8 +33,10 @@ class Lifetimes {
   using HoldsAnchor = std::function<bool(const TimerScope&)>;
 
   Lifetimes() = default;
-  // `string` is the key's stored string row.
-  Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_anchor);
+  // `string` is the key's stored string row. Its `rootless` heads pass their TTLs only to each other, because
+  // a cleanup may remove them at any time (rule 84 of docs/internals/replication.md).
+  Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_anchor,
+            const std::vector<Dot>& rootless = {});
 
   // The timers are sorted by `since`.
   const std::vector<Timer>& timers() const { return timers_; }
@@ -81,12 +83,17 @@ class Lifetimes {
     uint64_t until_ms = kNever, renewed_ms = 0, since_ms = 0;
     uint64_t kin = 0;  // Unless this is 0, the siblings with the same number are read as one value.
     bool is_reached_by_root = false;  // Timers apply to the sibling, although none of them has seen it.
+    bool is_rootless = false;
+
+    bool affects(const Sibling& other) const {
+      return !is_rootless || (other.is_rootless && kin == other.kin);
+    }
   };
   // An `unanchored` timer would be `concurrent` if the key still held its anchor.
   enum class Reach : uint8_t { none, known, concurrent, unanchored };
 
-  bool name_by_root(const Row& string, const Live& l);
-  bool name_created(const Row& string, const Live& l);
+  bool name_by_root(const Row& string, size_t sibling);
+  bool name_created(const Row& string, size_t sibling);
   bool is_anchored(size_t timer) const;
   Reach reach(size_t timer, RowTag tag, const Live& l) const;
   std::optional<Expiry> latest_timer(RowTag tag, const Live& l, uint64_t shortened_to_ms) const;

@@ -17,6 +17,7 @@ BITS = ("set", "clear")
 # Each scenario has its regions, its number of writes, its number of folds, and its commands with their cells.
 SCENARIOS = {
     "ranges": (2, 3, 2, (("range", 0, 2), ("range", 1, 3))),
+    "rewrites": (2, 3, 0, (("rewrite", 0, 2), ("rewrite", 1, 3))),
     "appends": (2, 3, 2, (("append", 0, 0),)),
     "overtaking": (3, 3, 0, (("append", 0, 0),)),
     "appends and ranges": (2, 3, 1, (("append", 0, 0), ("range", 3, 5))),
@@ -27,6 +28,7 @@ MUTATIONS = {
     "loser_shows_in_part": "ranges",
     "fold_before_stable": "ranges",
     "fold_out_of_order": "ranges",
+    "winner_brings_no_copy": "rewrites",
     "earlier_append_wins": "appends",
     "run_loses_alone": "overtaking",
     "fold_leaves_no_cut": "appends",
@@ -49,6 +51,8 @@ class Update(NamedTuple):
     removes: FrozenSet[int] = frozenset()
     cuts: FrozenSet[int] = frozenset()
     journals: FrozenSet[int] = frozenset()
+    replaces: FrozenSet[int] = frozenset()  # A rewrite removes these versions, unless some write has a copy.
+    copies: FrozenSet[int] = frozenset()
 
 
 Region = FrozenSet[Update]
@@ -75,7 +79,9 @@ class View:
         self.deletes = [u for u in self.updates if u.kind == "delete"]
         self.deleted = {dot for u in self.deletes for dot in u.seen}
         self.writes = [u for u in self.updates if u.cells]
-        self.patches = [p for p in self.writes if not any(p.dot in u.removes for u in region)]
+        self.replaced = {dot for u in region for dot in u.replaces} - {dot for u in region for dot in u.copies}
+        self.patches = [p for p in self.writes
+                        if p.dot not in self.replaced and not any(p.dot in u.removes for u in region)]
         folds = [u for u in self.updates if u.kind == "fold" and u.dot not in self.deleted]
         self.cuts = {dot for u in folds for dot in u.cuts}
         # The root depends on the stub of the start value, which every delete has seen.
@@ -129,6 +135,11 @@ class View:
             u = u._replace(removes=frozenset(p.dot for p in self.patches if p.kind in BITS))
         elif not self.has_root:
             return
+        if u.kind == "rewrite":
+            own = [p for p in self.shown if p.region == u.region and p.cells == u.cells]
+            foreign = [p for p in self.shown if p.region != u.region and overlap(p, u)]
+            u = u._replace(replaces=frozenset(p.dot for p in own if not any(are_rivals(p, q) for q in self.patches)),
+                           copies=frozenset(p.dot for p in foreign if self.mutation != "winner_brings_no_copy"))
         beneath = [p.dot for p in self.shown if p.kind == "append" and (overlap(p, u) or p.cells.stop == u.cells.start)]
         yield u._replace(parent=max(beneath, default=0), string=overlay(self.string, [u]))
 
@@ -154,9 +165,9 @@ class View:
             require(self.string in [START] + [u.string for u in self.writes], "no region has written this log")
         if any(not u.seen <= self.clock for u in self.updates):
             return
-        unfolded = view_of(frozenset(u for u in self.updates if u.kind != "fold"), self.mutation)
-        require(self.string == unfolded.string, "a fold has changed the string")
-        for u in (u for u in self.writes if u.dot not in self.deleted):
+        writes = frozenset(u._replace(replaces=frozenset()) for u in self.updates if u.kind != "fold")
+        require(self.string == view_of(writes, self.mutation).string, "a fold or a rewrite has changed the string")
+        for u in (u for u in self.writes if u.dot not in self.deleted | self.replaced):
             followers = [o for o in self.writes if u.dot in o.seen and overlap(o, u)]
             if u.kind in BITS:
                 require(u.kind == "clear" or bool(followers) or self.string[2:] not in ((), (ZERO,)), "a bit is lost")

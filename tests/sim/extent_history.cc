@@ -357,6 +357,135 @@ class ExtentHistory : ExtentRegions {
     for (const auto& [row_key, row] : sites_[0].rows.rows) bytes += row.size();
     expect(bytes < 2 * base_.size(), "rewrites of one record pile up");
   }
+  // The third region gets nothing, so nothing is folded before the end.
+  void winner_meets_rewrites() {
+    for (const size_t size : {20, 3000})
+      for (const char last_seen : {'a', 'c', 'g', 'y'}) {
+        race({of(Op::del), of(Op::append, base_)}, {}, {});
+        for (char letter = 'a'; letter <= 'z'; ++letter) {
+          run(0, {range(1010, Bytes(size, letter))});
+          if (letter <= last_seen) deliver(1);
+        }
+        run(1, {range(1005, "the winner")});
+        const Bytes expected = value(1);
+        settle();
+        expect(value() == expected && is_in_conflict("zzz") && !is_in_conflict(Bytes(3, last_seen)),
+               "a winner uncovers another version than its region had");
+      }
+  }
+  void copy_meets_fold() {
+    race({of(Op::append, base_)}, {}, {});
+    for (const char letter : {'a', 'b', 'c', 'd'}) run(0, {range(0, Bytes(8, letter))});
+    run(0, {range(2, "XX")});
+    deliver_all();
+    clean_up(0);
+    run(1, {range(6, "YY")});
+    settle();
+    expect(value().starts_with("ddXXddYY.") && conflicts().empty(), "a copy covers a later write");
+  }
+  void fold_overtakes_rewrite() {
+    race({of(Op::append, base_)}, {}, {});
+    for (const char letter : {'a', 'b', 'c', 'd'}) run(1, {range(0, Bytes(8, letter))});
+    run(1, {range(2, "XX")});
+    deliver_all();
+    run(1, {range(0, Bytes(8, 'e'))});
+    deliver(0);
+    clean_up(0);
+    overtake(2);
+    run(2, {range(6, "YY")});
+    settle();
+    expect(value().starts_with("ddXXddYY."), "a removed version covers a folded write");
+  }
+  // The latest version of the record is never stable.
+  void busy_record_is_folded() {
+    race({of(Op::append, base_)}, {}, {});
+    for (uint64_t round = 0; round < 100; ++round) {
+      run(1, {range(round, "field")});
+      deliver_all();
+      for (const char letter : {'a', 'b', 'c'}) run(1, {range(0, Bytes(200, letter))});
+      while (!sites_[0].inbox.empty()) deliver(0);
+      clean_up(0);
+    }
+    expect(extent_rows() < 25, "a busy record keeps its fields from being folded");
+  }
+  void rewrites_in_turn_stay_small() {
+    race({of(Op::append, base_)}, {}, {});
+    for (uint64_t round = 0; round < 200; ++round) {
+      run(round % 2, {range(0, Bytes(round % 3 == 0 ? 10 : 20, static_cast<char>(round)))});
+      deliver(1 - round % 2);
+    }
+    expect(extent_rows() < 45 && conflicts().empty(), "the rewrites of two regions pile up");
+  }
+  void equal_preparations_meet() {
+    for (const size_t size : {1, 3000}) {
+      race({of(Op::del)}, {}, {});
+      for (const size_t at : {1, 0, 2}) {
+        run(at, {range(5000, Bytes(size, '\1'))});
+        run(at, {bit(40'000 + at)});
+      }
+      settle();
+      expect(value().substr(5000) == "\xe1" + Bytes(size - 1, '\1') && conflicts().empty(),
+             "an equal preparation displaces bits");
+    }
+  }
+  void allocations_meet() {
+    const Bytes zeros(5000, '\0');
+    for (const std::vector<Request>& steps : {std::vector{of(Op::set, "\1"), range(1, zeros)},
+                                              {bit(39'999, false), range(0, zeros)},
+                                              {of(Op::set), of(Op::append, zeros)}}) {
+      race({of(Op::del)}, {}, {});
+      for (const size_t at : {0, 1}) {
+        for (const Request& step : steps) run(at, {step});
+        run(at, {bit(100 + at)});
+      }
+      settle();
+      expect(has_bit(100) && has_bit(101) && conflicts().empty(), "zeros that make room displace bits");
+    }
+  }
+  void survivors_fold_at_once() {
+    race({bit(0)}, {}, {});
+    run(0, {of(Op::del), bit(1)});
+    for (uint64_t one = 0; one < 1100; ++one) run(1, {bit(8 + one)});
+    for (int round = 0; round < 4; ++round) {
+      deliver_all();
+      clean_up(0);
+    }
+    expect(extent_rows() < 10 && read(of(Op::bitcount)).number == 1101,
+           "each fold of surviving bits waits for all regions");
+  }
+  void lost_bit_stays_lost() {
+    race({of(Op::set, "head"), bit(100)}, {}, {});
+    run(0, {of(Op::del), of(Op::set, "head")});
+    run(1, {bit(200)});
+    deliver_all();
+    run(0, {bit(300)});
+    settle();
+    expect(!has_bit(200) && is_in_conflict("b200:"), "a SETBIT brings a lost bit back");
+  }
+  void lost_change_meets_ttl() {
+    race({of(Op::append, base_), expire(100)}, {}, {});
+    run(0, {of(Op::del)});
+    run(0, {of(Op::append, "new")});
+    run(1, {of(Op::append, "lost")});
+    deliver_all();
+    tick(200);
+    expect(value() == "new", "a new string expires with a lost change of the old string");
+    race({of(Op::del), of(Op::append, base_), expire(10'000)}, {}, {});
+    run(0, {of(Op::del), of(Op::append, base_)});
+    run(1, {of(Op::append, "lost")});
+    deliver_all();
+    run(0, {expire(100)});
+    tick(200);
+    expect(value().empty(), "a lost change extends the TTL of a new string");
+  }
+  void delete_overtakes_conversion() {
+    race({of(Op::set, base_)}, {}, {});
+    for (const uint64_t offset : {10, 20}) run(1, {range(offset, "change")});
+    overtake(0);
+    run(0, {of(Op::del)});
+    settle();
+    expect(extent_rows() == 0 && is_in_conflict("@10:6:change"), "an overtaken conversion leaves rows");
+  }
   void one_region_writes_in_place() {
     sites_[0].data.set_origin({.has_extents = true});
     run(0, {of(Op::append, base_)});
@@ -428,7 +557,18 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::rewrites_stay_small,
                                 &H::one_region_writes_in_place,
                                 &H::older_nodes_get_whole_strings,
-                                &H::range_overtakes_root};
+                                &H::range_overtakes_root,
+                                &H::winner_meets_rewrites,
+                                &H::copy_meets_fold,
+                                &H::fold_overtakes_rewrite,
+                                &H::busy_record_is_folded,
+                                &H::rewrites_in_turn_stay_small,
+                                &H::equal_preparations_meet,
+                                &H::allocations_meet,
+                                &H::survivors_fold_at_once,
+                                &H::lost_bit_stays_lost,
+                                &H::lost_change_meets_ttl,
+                                &H::delete_overtakes_conversion};
   return what_fails([&] {
     seed - 1 < kStories.size() ? (ExtentHistory(seed).*kStories.at(seed - 1))()
                                : run_random_extent_history(seed);

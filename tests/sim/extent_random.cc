@@ -116,6 +116,45 @@ class RandomExtents : ExtentRegions {
     expect_no_leftovers();
   }
 
+  // Regions rewrite a few overlapping records in bursts. No byte may be older than the last write of that
+  // byte which has no later rival.
+  void rewritten_ranges() {
+    constexpr std::array<std::pair<size_t, size_t>, 5> kRecords{
+        {{1010, 20}, {1010, 20}, {1015, 5}, {1025, 15}, {1035, 10}}};
+    race({of(Op::append, base_)}, {}, {});
+    std::vector<Range> ranges;
+    const size_t writers = 2 + dice_.below(2), count = 10 + dice_.below(40);
+    while (ranges.size() < count) {
+      const size_t at = pass_time() % writers;
+      const auto [first, size] = kRecords.at(dice_.below(kRecords.size()));
+      for (uint64_t left = dice_.below(20); left > 0; --left) deliver(at, in_order_);
+      for (uint64_t left = dice_.chance(1, 2) ? 1 : 1 + dice_.below(9); left > 0; --left) {
+        const Range& one =
+            ranges.emplace_back(Range{first, Bytes(size, static_cast<char>(128 + ranges.size())),
+                                      sites_[at].next, sites_[at].data.clock(), sites_[at].past});
+        const Bytes expected = one.applied_to(value(at));
+        run(at, {range(one.first, one.text)});
+        expect(value(at) == expected, "SETRANGE has another effect than on a plain string");
+        expect_whole(ranges, expected);
+      }
+    }
+    deliver_all();
+    const Bytes shown = value();
+    expect_whole(ranges, shown);
+    for (auto one = ranges.begin(); one != ranges.end(); ++one) {
+      const auto is_rival = [&one](const Range& later) {
+        return later.first < one->end() && one->first < later.end() && !later.seen.contains(one->dot);
+      };
+      const auto is_older = [&one](unsigned char letter) {
+        return letter < static_cast<unsigned char>(one->text[0]);
+      };
+      expect(std::any_of(one + 1, ranges.end(), is_rival) ||
+                 std::ranges::none_of(shown.substr(one->first, one->text.size()), is_older),
+             "bytes have returned that " + brief(one->text) + " had replaced");
+    }
+    expect_no_leftovers();
+  }
+
   // The appends form a tree. Each read shows one path, and the later append wins at each fork.
   void concurrent_appends() {
     race({of(Op::set, base_)}, {}, {});
@@ -232,11 +271,6 @@ class RandomExtents : ExtentRegions {
   }
   void expect_no_leftovers() {
     race({}, {}, {of(Op::del)});
-    // A change that a later change of its own node has overtaken may stay in place as a listed loss.
-    if (!in_order_ && extent_rows() > 0) {
-      for (const crdt::Conflict& conflict : conflicts()) drop(0, conflict);
-      settle();
-    }
     expect(!read(of(Op::type)).found, "a deleted string shows");
     for (const auto& [row_key, row] : sites_[0].rows.rows)
       expect(!is_extent_row(row_key), "a deleted string leaves the row " + brief(row_key));
@@ -321,7 +355,7 @@ void run_random_extent_history(uint64_t seed) {
   using H = RandomExtents;
   constexpr std::array kHistories{&H::writes_in_turn,    &H::local_effects,      &H::concurrent_bits,
                                   &H::concurrent_ranges, &H::concurrent_appends, &H::changes_and_deletes,
-                                  &H::anything};
+                                  &H::anything,          &H::rewritten_ranges};
   (RandomExtents(seed).*kHistories.at(seed % kHistories.size()))();
 }
 

@@ -108,27 +108,25 @@ class ExtentRegions {
   }
   // Returns whether an update has reached the region before an update that it follows from.
   bool has_gap(size_t at) const { return !sites_[at].data.clock().covers(sites_[at].past); }
-  // docs/internals/exceptions.md lists two effects of a cleanup. It may reveal the effect of an update
-  // that it has overtaken, and the TTL of a lost change stops counting when the cleanup removes that change's
-  // head.
+  // A cleanup may change a read if it has overtaken a delete or the removal of a loser, or if bits have
+  // waited for all that their delete had seen (docs/internals/exceptions.md).
+  bool has_unsettled_delete(size_t at) const {
+    const Site& site = sites_[at];
+    const crdt::KeyState key(site.data, "k", crdt::KeyState::to_read);
+    return minus(site.past, site.data.clock()).intersects(deletes_) ||
+           (key.awaits_heads() && !key.rootless_heads().empty());
+  }
   void merge(size_t at, const crdt::Delta& update) {
     Site& site = sites_[at];
     site.past.join(pasts_.try_emplace(update.dot(), site.past).first->second);
-    const bool is_checked = cleanups_.contains(update.dot()) && !has_gap(at);
+    const bool is_checked = cleanups_.contains(update.dot()) && !has_unsettled_delete(at);
     const region::Response before = is_checked ? read(of(Op::get), at) : region::Response();
     site.data.apply(update);
     trace(at, update.dot());
     if (is_checked) {
-      region::Response after = read(of(Op::get), at);
-      const bool removes_head = std::ranges::count(update.parts, crdt::string_row(), &crdt::Part::name) > 0;
-      // If a delete has overtaken a root, the cleanup removes that root, and with it a bitmap's last zeros.
-      const auto is_root = [](const crdt::Part& part) {
-        return part.name == crdt::root_row(crdt::slot_in(part.name.id));
-      };
-      if (std::ranges::any_of(update.parts, is_root))
-        after.value.resize(std::max(after.value.size(), before.value.size()));
+      const region::Response after = read(of(Op::get), at);
       expect(before.value == after.value, "a cleanup changes the string");
-      expect(before.number == after.number || removes_head, "a cleanup changes the TTL");
+      expect(before.number == after.number, "a cleanup changes the TTL");
     }
     site.clocks.push_back(site.data.clock());
     site.past.insert(update.dot());
@@ -138,6 +136,11 @@ class ExtentRegions {
     dropped_ += crdt::bound_journal(sites_[at].data, *delta);
     const auto decoded = crdt::decode_update(crdt::encode(*delta));
     expect(decoded.has_value(), "an update cannot be decoded: " + (decoded ? "" : decoded.error().message));
+    const auto removes = [](const crdt::Part& part) {
+      return part.name == crdt::header_row() || part.name.tag == crdt::RowTag::journal ||
+             (part.name == crdt::root_row(crdt::slot_in(part.name.id)) && part.live.empty());
+    };
+    if (!cleanups_.contains(decoded->dot()) && decoded->any_part(removes)) deletes_.insert(decoded->dot());
     merge(at, *decoded);
     ++sites_[at].next.counter;
     for (Site& other : sites_)
@@ -298,7 +301,7 @@ class ExtentRegions {
 
   const Bytes base_ = Bytes(5000, '.');
   size_t dropped_ = 0;
-  crdt::DotSet cleanups_;
+  crdt::DotSet cleanups_, deletes_;
   std::map<Dot, crdt::DotSet> pasts_;
   Prng dice_;
   std::deque<Site> sites_;
