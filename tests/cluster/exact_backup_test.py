@@ -249,7 +249,8 @@ class Stories(ExactTest):
         self.await_expiry(end_ms)
         self.assertEqual(pipeline(self.eu, [("BITCOUNT", "wide"), ("BITCOUNT", "prepared"), ("STRLEN", "start"),
                                             ("BITFIELD", "field", "GET", "u8", 50_000)]), [2501, 2, len(text), [2]])
-        self.assertEqual(set(losing_values(self.eu)), {"copied", "equal"})
+        # FLUSHALL has journalled each original conflict.
+        self.assertEqual({key: len(lost) for key, lost in losing_values(self.eu).items()}, {"copied": 2, "equal": 2})
         self.assertEqual(self.put_back("feed")["written"], 0)
         self.put_back("feed", "--replace")
         self.assertEqual(pipeline(self.eu, [("BITCOUNT", "wide"), ("BITCOUNT", "prepared")]), [2500, 1])
