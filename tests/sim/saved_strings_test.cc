@@ -63,6 +63,7 @@ class SavedStrings : ExtentRegions {
     send(restorer, saved.at(0));
     send(restorer, saved.at(1));
     run((restorer + 1) % 3, {of(Op::del)});
+    tick(crdt::kStagedLayerMs);  // An emptied staged layer stays this long.
     settle();
     CHECK((value().empty() && extent_rows() == 0));
   }
