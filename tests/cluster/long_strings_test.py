@@ -11,13 +11,14 @@ from backups import pipeline
 from cluster import LONG_RUN, Cluster, ClusterTest, insist, long_only, main, wait_until
 from large_copies_test import loop_seconds_of, memory_of
 from resp_client import Client
+from string_races import await_cleanup
 
 MIB = 1 << 20
 
 
 class LongStrings(ClusterTest):
-    def start(self, nodes: int = 1) -> None:
-        self.cluster = self.enterContext(Cluster(regions="eu", nodes=nodes))
+    def start(self, nodes: int = 1, regions: str = "eu") -> None:
+        self.cluster = self.enterContext(Cluster(regions=regions, nodes=nodes))
         wait_until("the nodes agree on their format",
                    lambda: all(one["data_format"] == one["data_format_max"]
                                for one in self.cluster.statuses().values()))
@@ -69,6 +70,16 @@ class LongStrings(ClusterTest):
     @long_only
     def test_a_log_is_rotated_and_each_replica_needs_twice_its_size(self) -> None:
         self.check_memory_of_copies(3)
+
+    @long_only
+    def test_a_log_takes_appends_while_its_changes_are_folded(self) -> None:
+        self.start(3, "eu,us")
+        work = [sum(map(loop_seconds_of, self.pids))]
+        for _ in range(150):
+            pipeline(self.client, [["APPEND", "log", os.urandom(MIB)]])
+            work.append(sum(map(loop_seconds_of, self.pids)))
+        self.assertLess(max(b - a for a, b in zip(work, work[1:])) / (work[-1] - work[0]), 0.1)
+        await_cleanup(self.cluster, ["log"])
 
     def test_the_largest_value_moves_to_another_database(self) -> None:
         self.start()

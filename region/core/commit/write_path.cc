@@ -119,6 +119,16 @@ std::vector<crdt::Unheard> unheard_periods(const NodeState& node, const Partitio
                        partition.data().time() - static_cast<uint64_t>(down.as_millis())});
   return periods;
 }
+
+// Each fold writes the reach of its layer.
+bool has_uncommitted_fold(const Partition& partition, KeyView name, const Actor& actor) {
+  const crdt::KeyRows key(partition.data(), name);
+  for (const crdt::LayerMark& mark : crdt::marks_of(key))
+    for (const crdt::Row reach = key.stored(crdt::extent_row(mark.layer, crdt::kReachSlot));
+         const crdt::Live& l : reach.live)
+      if (l.dot.actor == actor && !partition.commits.committed().contains(l.dot)) return true;
+  return false;
+}
 }  // namespace
 
 // -- Checks before a write
@@ -472,6 +482,10 @@ bool WritePath::collect_layers(KeyView key, uint64_t covered_ms) {
   // With the promises of all replicas, no fold of an earlier coordinator can appear any more.
   const bool folds = raw(topology::position_in_file(term_.node.topology, term_.node.region)) == 0 &&
                      term_.quorum.has_all_promises();
+  // Folds go one at a time, because a client's write would otherwise queue behind all of them.
+  if (folds && partition.data().origin().has_patches && term_.quorum.reaches() &&
+      has_uncommitted_fold(partition, key, dot.actor))
+    return true;
   const auto paused = fold_cursors_.extract(Key(key));
   crdt::RowId cursor = paused ? paused.mapped() : crdt::RowId();
   crdt::Collected collected = crdt::collect_layers(
