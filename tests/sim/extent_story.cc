@@ -21,13 +21,11 @@ using region::Outcome;
 using region::Request;
 using region::Response;
 
-size_t count_extent_rows(World& world, uint32_t machine, const Bytes& key, bool counts_patches = true) {
+size_t count_extent_rows(World& world, uint32_t machine, const Bytes& key) {
   size_t count = 0;
   world.walk_rows(machine, [&](BytesView row_key, BytesView) {
     const auto parts = crdt::parse_row_key(row_key);
-    if (parts && parts->key.bytes() == key && is_extent_row(row_key) &&
-        (counts_patches || !crdt::is_patch_row(parts->name)))
-      ++count;
+    if (parts && parts->key.bytes() == key && is_extent_row(row_key)) ++count;
   });
   return count;
 }
@@ -317,11 +315,9 @@ class ExtentStory {
     for (const Bytes& key : keys) read(0, {.op = Op::del, .key = key});
     for (uint32_t machine = 0; machine < world_.machines(); ++machine)
       for (const Bytes& key : keys) {
-        // A change that a later change of its own node has overtaken may stay in place as a listed loss.
-        const bool counts_patches = !plan_.world.network.datagrams || conflicts(key, 0).empty();
         const auto is_clean = [&] {
           return !world_.running(machine) || !world_.belongs(machine) ||
-                 count_extent_rows(world_, machine, key, counts_patches) == 0;
+                 count_extent_rows(world_, machine, key) == 0;
         };
         expect(world_.run_until(is_clean, kCollectedWithin, Duration::seconds(2)),
                world_.name(machine) + " keeps extents of the deleted key " + key);
