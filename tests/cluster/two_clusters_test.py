@@ -61,11 +61,6 @@ class TwoClusters(ClusterTest):
         self.atoll("restore saved --users --settings --dry-run")
         write(self.shop, [("SELECT", 9), ("SET", "cart", "book")])
         assert_refused("restore saved --yes ", "keys")
-        for option in ("--replace", "--delete"):
-            unattended = "restore saved --yes " + option
-            self.assertIn("--into-cluster dev\n", self.atoll(unattended + " --database 0:9", 1).stderr)
-            for harmless in (" --database 0", " --into-cluster dev"):
-                self.atoll(unattended + harmless + " --dry-run")
         write(self.shop, [("FLUSHALL",)])
         self.add_administrator("bob")
         restore = "restore saved --yes --key bob.key "

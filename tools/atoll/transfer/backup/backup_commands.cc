@@ -145,8 +145,9 @@ void register_restore(CLI::App& app, Globals& globals) {
   command.app.add_flag("--only-users", arguments.only_users, "Restore the users, and no keys")
       ->excludes("--delete", "--before", "--at", "--settings");
   command.app
-      .add_option("--into-cluster", arguments.into_cluster,
-                  "Write only to a cluster of this name, even if the backup is from another cluster")
+      .add_option(
+          "--into-cluster", arguments.into_cluster,
+          "Write only to a cluster of this name, and let it take the users and settings of another cluster")
       ->type_name("NAME");
   command.add_writing_options("Also overwrite the keys that differ from the backup");
   command.app

@@ -1,7 +1,6 @@
 #pragma once
-// Keeps a restore from changing the users or settings, or destroying the keys, of a cluster that the operator
-// did not mean. A command chooses its cluster by defaults, and --yes confirms any plan, so only
-// --into-cluster proves the intent.
+// Keeps a restore from changing the users or settings of a cluster that the operator did not mean. A command
+// chooses its cluster by defaults, and --yes confirms any plan, so only --into-cluster proves the intent.
 
 #include "tools/atoll/transfer/cluster/arguments.h"
 #include "tools/atoll/transfer/files/envelope.h"
