@@ -11,7 +11,7 @@ from backups import pipeline
 from cluster import LONG_RUN, Cluster, ClusterTest, insist, long_only, main, wait_until
 from large_copies_test import loop_seconds_of, memory_of
 from resp_client import Client
-from string_races import await_cleanup
+from string_races import await_cleanup, stored_pieces
 
 MIB = 1 << 20
 
@@ -86,6 +86,17 @@ class LongStrings(ClusterTest):
         replies = pipeline(self.client, [["SET", "k", bytes(16 * MIB)], ["MOVE", "k", 1], ["SELECT", 1],
                                          ["STRLEN", "k"]])
         self.assertEqual(replies[-1], 16 * MIB)
+
+    def test_a_long_whole_value_is_copied_in_pieces(self) -> None:
+        self.start(3)
+        value = bytes(MIB) + os.urandom(4 * MIB + 1) + bytes(4 * MIB)
+        script = ["EVAL", "return redis.call('COPY', KEYS[1], KEYS[2])", 2, "{k}", "{k}script"]
+        pipeline(self.client, [["SET", "{k}", value, "EXAT", 1 << 33], ["SADD", "copy", "m"],
+                               ["COPY", "{k}", "copy", "REPLACE"], script, ["RENAME", "{k}", "{k}renamed"]])
+        for key in "copy", "{k}script", "{k}renamed":
+            self.assertTrue(self.client.call("GET", key) == value, key)
+            self.assertEqual(self.client.call("EXPIRETIME", key), 1 << 33)
+            self.assertTrue(stored_pieces(self.cluster, key))
 
     def test_sparse_bitmaps_are_combined_and_the_node_answers_meanwhile(self) -> None:
         self.start()

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "crdt/deltas/extent_items.h"
 #include "region/request/request_backup.h"
 #include "region/resp/commands/item_pages.h"
 #include "region/resp/commands/result_store.h"
@@ -22,6 +23,10 @@ constexpr CopiedType kCopiedTypes[] = {{"set", Op::smembers, Op::sadd},
                                        {"zset", Op::zscan, Op::zadd},
                                        {"list", Op::lrange, Op::rpush},
                                        {region::kCopiedInPieces, Op::pieces, Op::add_piece}};
+
+// A longer string is copied into extents, because a whole value is in memory several times on its way to
+// disk.
+constexpr size_t kCopiedWholeBytesMax = 4U << 20, kBytesOfCopiedPiece = 256U << 10;
 
 struct Copying {
   uint8_t database = 0;  // of the destination
@@ -64,6 +69,21 @@ Copying options_of_copy(const Conversation& c) {
 }
 
 Request request_on(Op op, KeyView key) { return {.op = op, .key = Key(key)}; }
+
+Request request_for_part(KeyView key, size_t offset) {
+  Request request = request_on(Op::getrange, key);
+  request.args = {std::to_string(offset), std::to_string(offset + kCopiedWholeBytesMax - 1)};
+  return request;
+}
+
+// `part` answers the request_for_part() that includes the byte `offset`. A piece of zeros has no items.
+crdt::Piece piece_of_part(const Response& part, size_t offset) {
+  crdt::Piece piece{.kind = crdt::Piece::Kind::extents};
+  if (offset == 0) piece.items.push_back(crdt::length_item(static_cast<uint64_t>(part.number)));
+  const size_t first = std::min(offset % kCopiedWholeBytesMax, part.value.size());
+  crdt::append_extent_items(piece.items, offset, BytesView(part.value).substr(first, kBytesOfCopiedPiece));
+  return piece;
+}
 
 // A hash without field TTLs is written with `hset`, which the coordinator of any version knows.
 Request request_to_copy(Op add, KeyView destination, std::vector<Bytes>&& page) {
@@ -129,11 +149,31 @@ Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
   const auto* type = std::ranges::find(kCopiedTypes, BytesView(types[0].value), &CopiedType::name);
   Request last = request_on(type == std::end(kCopiedTypes) ? Op::set : Op::expire, destination);
   last.expiry = expiry_of(types[0]);
+  const bool is_sum = types[0].value == region::kCopiedSum, reads_parts = stored_times && !is_sum;
+  Response part;
   if (last.op == Op::set) {
-    Response value = co_await c.ask(request_on(Op::get, source));
-    if (c.failed(value)) co_return;
-    last.value = std::move(value.value);
-    region::arg::OfCopiedSum::set(last, types[0].value == region::kCopiedSum);
+    Request read = reads_parts ? request_for_part(source, 0) : request_on(Op::get, source);
+    part = co_await c.ask(std::move(read));
+    if (c.failed(part)) co_return;
+  }
+  if (const auto length = static_cast<size_t>(part.number); reads_parts && length > kCopiedWholeBytesMax) {
+    last.op = Op::expire;
+    const Response gone =
+        co_await c.ask(write_of_copy(how, before_rewrite(request_on(Op::del, destination))));
+    if (c.failed(gone)) co_return;
+    for (size_t offset = 0; offset < length; offset += kBytesOfCopiedPiece) {
+      if (offset > 0 && offset % kCopiedWholeBytesMax == 0)
+        part = co_await c.ask(request_for_part(source, offset));
+      if (c.failed(part)) co_return;
+      crdt::Piece piece = piece_of_part(part, offset);
+      if (piece.items.empty()) continue;
+      Request add = write_of_copy(how, region::request_to_add(std::move(piece)));
+      add.key = Key(destination);
+      if (const Response added = co_await c.ask(std::move(add)); c.failed(added)) co_return;
+    }
+  } else if (last.op == Op::set) {
+    last.value = std::move(part.value);
+    region::arg::OfCopiedSum::set(last, is_sum);
   } else {
     // Even an absent key is deleted, because the pushes after a delete write a whole list (rule 68).
     bool must_delete = true;
