@@ -168,6 +168,26 @@ bool shows_bitmap(const KeyState& key) {
   });
 }
 
+// A tail's row retains a context while an earlier tail is in flight. The string then ends at its first gap,
+// unless a later write has raised its reach.
+Status check_appends_arrived(const KeyState& key) {
+  const std::optional<ExtentString> string = ExtentString::shown_by(key);
+  if (!string) return ok();
+  const auto may_arrive = [&key](const DotSet::Entry& one) {
+    return !key.replica().is_retired(one.actor.node);
+  };
+  for (const uint64_t layer : string->base().layers()) {
+    const DotSet missing = minus(key.stored(extent_row(layer, kTailSlot)).context, key.clock());
+    if (std::ranges::any_of(missing.entries(), may_arrive) &&
+        key.stored(extent_row(layer, kReachSlot)).find(root_of_layer(key, layer).value_or(Live()).dot) ==
+            nullptr)
+      return {Errc::unavailable,
+              "an earlier change of a string is still on its way from another region; try again soon, or "
+              "finish the upgrade if that region has lost the change"};
+  }
+  return ok();
+}
+
 bool fits_one_value(const KeyState& key) {
   const std::optional<ExtentString> string = ExtentString::shown_by(key);
   return string && string->length() <= kValueBytesMax;

@@ -62,6 +62,9 @@ KeyState with_expanded_heads(const KeyState& key, uint64_t bytes_max = kValueByt
 
 // Returns whether the key shows a string in extents that began as zeros, and was changed only bit by bit.
 bool shows_bitmap(const KeyState& key);
+// Returns an error if the string may have zeros in place of appended bytes that are still in flight. This
+// concerns only regions that change extents directly.
+Status check_appends_arrived(const KeyState& key);
 // Returns whether the key shows a string in extents that one value can hold.
 bool fits_one_value(const KeyState& key);
 // Returns the key's type, or Type::extents for a string in extents that is not small.

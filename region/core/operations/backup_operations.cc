@@ -5,6 +5,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/ensure.h"
+#include "crdt/replica/extent_string.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/types/registers/register.h"
@@ -116,6 +117,7 @@ class DumpWalk {
     }
     while (!from.empty() && !has_ended()) from = walk(from);
     if (!placed_) return placed_.error();
+    if (!arrived_) return arrived_.error();
     if (lacks_name_)
       return {Errc::unavailable,
               "the name of a long key is missing, and no other replica has supplied it yet"};
@@ -206,10 +208,22 @@ class DumpWalk {
   void look_up_again() { look_up_whole(std::exchange(single_row_, std::nullopt)->key); }
   void look_up_whole(KeyView key) {
     work_ += kWorkOfLookUp;
+    if (arrived_) arrived_ = check_arrived(key);
+    if (!arrived_) return;
     auto dumped = crdt::dump_key(data_, key, {}, form_);
     ensure(dumped.has_value(), "every key has a beginning");
     if (!dumped->next.empty() && frozen_ == nullptr) open_snapshot(key);
     add(key, std::move(*dumped));
+  }
+
+  // Rule 84. Missing bytes never reach a snapshot, so the reader begins again once the partition has them.
+  Status check_arrived(KeyView key) const {
+    if (origin_.has_patches || origin_.regions == 1) return ok();
+    Status arrived = crdt::check_appends_arrived({data_, key, crdt::KeyState::to_describe});
+    if (!arrived && frozen_ != nullptr &&
+        crdt::check_appends_arrived({partition_.data(), key, crdt::KeyState::to_describe}))
+      return {Errc::not_found, "the dump's snapshot lacks a change: read the partition again"};
+    return arrived;
   }
 
   // Continues a large key from its snapshot. The page ends with this key, as a page names only one snapshot.
@@ -222,7 +236,10 @@ class DumpWalk {
     }
     DumpSnapshots& snapshots = partition_.rows().snapshots();
     const DumpSnapshots::Snapshot* snapshot = snapshots.resume(prefix_, reader_, node_.now.monotonic);
-    if (snapshot == nullptr) snapshot = &open_snapshot(key);
+    if (snapshot == nullptr) {
+      if (Status arrived = check_arrived(key); !arrived) return arrived;
+      snapshot = &open_snapshot(key);
+    }
     name_in_page(*snapshot);
     auto dumped = crdt::dump_key(snapshot->rows.data(), key, within, form_);
     partition_.data().note_passed(snapshot->rows.data().passed());
@@ -284,12 +301,13 @@ class DumpWalk {
   const crdt::DumpForm form_ = gets_exact_form(node_, reader_) ? crdt::DumpForm::exact
                                : reads_extents(reader_)        ? crdt::DumpForm::all
                                                                : crdt::DumpForm::whole_strings;
+  const crdt::Origin origin_ = origin_of(node_);
   const DumpQuery& query_;
   const size_t factor_, work_max_;
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
   size_t work_ = 0, bytes_ = 0;
   Bytes jump_to_;
-  Status placed_ = ok();
+  Status placed_ = ok(), arrived_ = ok();
   bool lacks_name_ = false, has_long_key_ = false;
   // These fields describe the key that the walk is visiting.
   Bytes prefix_;

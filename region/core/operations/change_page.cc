@@ -18,6 +18,7 @@
 #include "region/core/operations/piece_times.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/change_entries.h"
+#include "region/core/replica/origin.h"
 #include "region/core/replica/partial_expiry.h"
 #include "region/core/replica/partition.h"
 #include "region/request/request_own_keys.h"
@@ -74,7 +75,8 @@ class ChangeWalk {
         cursor_(cursor),
         page_(page),
         sends_extents_(reads_extents(reader)),
-        is_exact_(gets_exact_form(node, reader)) {}
+        is_exact_(gets_exact_form(node, reader)),
+        origin_(origin_of(node)) {}
 
   ResetCause read() {
     const bool minds_gaps = !canary("feed_skips_gaps");
@@ -100,6 +102,8 @@ class ChangeWalk {
 
   // The expiry index needs entries with these key prefixes and times before the page is sent.
   const std::vector<std::pair<Bytes, uint64_t>>& awaited() const { return awaited_; }
+  // Rule 84. Returns an error if the page may have zeros in place of bytes that are still in flight.
+  const Status& arrived() const { return arrived_; }
 
  private:
   // Tracks the reported parts of one key. A page shows one state, so it reports nothing twice.
@@ -422,6 +426,7 @@ class ChangeWalk {
         Change{.kind = kind, .piece = {.key = Key(key), .hash = data_.place_of(key).hash}});
   }
   Change& begin_change(Change::Kind kind, const crdt::KeyState& key) {
+    if (!origin_.has_patches && origin_.regions > 1 && arrived_) arrived_ = crdt::check_appends_arrived(key);
     Change& change = begin_change(kind, key.name());
     change.piece.kind = static_cast<crdt::Piece::Kind>(form_of(key));
     change.piece.until_ms = crdt::to_piece_time(is_exact_ ? crdt::deadline_to_save(key) : key.deadline());
@@ -448,6 +453,8 @@ class ChangeWalk {
   FeedCursor& cursor_;
   ChangePage& page_;
   const bool sends_extents_, is_exact_;
+  const crdt::Origin origin_;
+  Status arrived_ = ok();
   size_t work_ = 0, bytes_ = 0;
   std::unordered_map<Bytes, Reported> reported_;  // The keys of this map are the prefixes of row keys.
   std::vector<std::pair<Bytes, uint64_t>> awaited_;
@@ -536,6 +543,7 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
     page.reset = ResetCause::repaired;
   else
     page.reset = walk.read();
+  if (!walk.arrived()) return walk.arrived().error();
   if (!walk.awaited().empty()) {
     if (!node.store.has_reserve()) return {Errc::unavailable, "this node's disk is full"};
     for (const auto& [prefix, at_ms] : walk.awaited()) partition.rows().note_deadline(prefix, at_ms);
