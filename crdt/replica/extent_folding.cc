@@ -32,7 +32,7 @@ class PatchFold {
         if (lost_appends_ >= kLostAppendsOfFold && append.first == append.from) return false;
         ++lost_appends_;
         delta_.parts.push_back(append.removal());
-        lost_.add(std::move(append));
+        lost_.add(overlay_, std::move(append));
         return true;
       };
       const size_t before = lost_appends_;
@@ -137,7 +137,7 @@ class PatchFold {
     if (fate == Fate::shown)
       overlay_.close_lost_holes(shown_.emplace_back(std::move(patch)));
     else if (fate == Fate::lost)
-      lost_.add(std::move(patch));
+      lost_.add(overlay_, std::move(patch));
   }
 
   // A transient version may have removed a version that lies beneath the patch. A region that still has that
@@ -217,12 +217,27 @@ class PatchFold {
 bool fold_patches(const KeyState& key, const ExtentString& string, const Collectable& allowed, Delta& delta) {
   PatchFold fold(string, allowed, delta);
   DotSet previous;
+  bool has_first_reach = false, has_first_stamp = false;
   for (const uint64_t layer : string.base().layers()) {
-    if (!fold.is_stable(root_of_layer(key, layer).value_or(Live()).dot)) return false;
+    const Live root = root_of_layer(key, layer).value_or(Live());
+    if (!fold.is_stable(root.dot)) return false;
+    has_first_stamp |=
+        read_big_endian(BytesView(root.value).substr(0, sizeof(uint64_t))) == string.base().stamp().value;
     for (const Row reach = key.stored(extent_row(layer, kReachSlot)); const Live& l : reach.live) {
+      has_first_reach |= l.dot == root.dot;
       if (fold.is_stable(l.dot)) continue;
       if (l.dot.actor != delta.dot().actor) return false;
       previous.insert(l.dot);
+    }
+  }
+  // A delete that has not seen these roots may have removed another layer of the family. A region that lacks
+  // the delete still has that layer's winners, and may restore their losers. The delete's dot is unknown, so
+  // the first fold is empty, and is stable only after the delete.
+  if (has_first_stamp && !allowed.stable.covers(key.clock()) && !canary("fold_overtakes_restore")) {
+    if (!previous.empty()) return false;
+    if (has_first_reach) {
+      fold.write(key);
+      return false;
     }
   }
   fold.cut_runs();

@@ -24,6 +24,16 @@ constexpr size_t kSeparateRunsMax = 64;
 constexpr size_t kSlotsOfRunMax = 8'000;
 // This bound lies above that of the journal, and keeps the update small enough for any key to be deleted.
 constexpr size_t kLostBytesOfUpdateMax = 3 * kValueBytesMax;
+// A record's field begins with two numbers of so many hexadecimal digits: the winner's node and the place.
+constexpr size_t kDigitsOfLossNumber = 8;
+
+uint64_t number_in_field(const Conflict& conflict, size_t index) {
+  Bytes digits = conflict.field.value_or(Bytes());
+  digits.resize((index + 1) * kDigitsOfLossNumber);
+  uint64_t number = 0;
+  std::from_chars(digits.data() + index * kDigitsOfLossNumber, digits.data() + digits.size(), number, 16);
+  return number;
+}
 
 // Returns the slots that may have several values. The replica may know those of the first layer.
 std::set<uint64_t> contested_slots(const KeyRows& key, const ExtentBase& string) {
@@ -124,7 +134,62 @@ void append_losses(std::vector<ExtentLoss>& all, std::vector<ExtentLoss> more) {
   std::ranges::move(more, std::back_inserter(all));
 }
 
+// Returns the first patch of each write that the delta removes from the string.
+std::vector<Patch> removed_writes(const KeyRows& key, const ExtentString& string, const Delta& delta) {
+  std::vector<Patch> writes;
+  for (const Part& part : delta.parts) {
+    if (!is_patch_row(part.name) || std::ranges::count(string.base().layers(), layer_in(part.name.id)) == 0)
+      continue;
+    for (const Row row = key.stored(part.name); const Live& l : row.live)
+      if (Patch patch = Patch::decode(part.name, l); part.extra.contains(l.dot) && patch.first == patch.from)
+        writes.push_back(std::move(patch));
+  }
+  return writes;
+}
+
+// A lost write displaces earlier writes, too, which would show after its removal. Such ranges therefore move
+// to the journal, and the losing runs are cut.
+void keep_losers_lost(const KeyState& key, const Live& head, Delta& delta) {
+  const ExtentString string(key, head);
+  const Overlay& overlay = string.overlay();
+  std::vector<Patch> pending = removed_writes(key, string, delta);
+  if (pending.empty() || canary("drop_uncovers_loser")) return;
+  for (const Overlay::Run& run : overlay.runs())
+    if (run.shown < std::min(run.end, run.cut()) && !run.is_waiting)
+      delta.parts.push_back(run.new_cut(delta.dot()));
+  std::erase_if(pending, [](const Patch& write) { return write.kind >= Patch::Kind::append; });
+  std::set<decltype(Patch().order())> removed;
+  for (const Patch& write : pending) removed.insert(write.order());
+  LostPatches lost;
+  const auto remove_write = [&](const Patch& write) {
+    overlay.visit_ranges_between(write.from, write.to, [&](Patch&& patch) {
+      if (patch.order() != write.order()) return true;
+      delta.parts.push_back(patch.removal());
+      if (overlay.fate(patch) == Fate::lost) lost.add(overlay, std::move(patch));
+      return true;
+    });
+  };
+  while (!pending.empty()) {
+    const Patch write = std::move(pending.back());
+    pending.pop_back();
+    overlay.visit_ranges_between(write.from, write.to, [&](Patch&& other) {
+      if (other.order() < write.order() && !removed.contains(other.order()) &&
+          other.is_concurrent_with(write) && overlay.fate(other) != Fate::shown &&
+          !overlay.repeats_start(other)) {
+        removed.insert(other.order());
+        remove_write(pending.emplace_back(std::move(other)));
+      }
+      return true;
+    });
+  }
+  lost.journal(delta, head.until_ms);
+}
+
 }  // namespace
+
+NodeNumber winner_of_loss(const Conflict& conflict) {
+  return static_cast<NodeNumber>(number_in_field(conflict, 0));
+}
 
 void ExtentLoss::mark_as_partial() {
   if (!record_.value.starts_with(kMarkOfMore)) record_.value.insert(0, kMarkOfMore);
@@ -135,6 +200,7 @@ bool ExtentLoss::add(const Patch& write) {
   if (text.size() + write.bytes.size() > kLostTextBytesMax) return false;
   if (is_empty() || record_.hlc < write.stamp)
     std::tie(record_.loser, record_.hlc) = std::tie(write.dot, write.stamp);
+  if (winner_ == NodeNumber{}) winner_ = write.winner;
   end_ = std::max(end_, bytes_for_bits(write.to));
   if (write.first % 8 == 0 && write.to % 8 == 0) {
     text.append(write.is_append() ? "+" : "@").append(std::to_string(write.first / 8)).append(":");
@@ -154,6 +220,11 @@ bool LostPatches::add(Patch&& patch) {
   if (bytes_ > kLostBytesOfUpdateMax) return false;
   patches_.push_back(std::move(patch));
   return true;
+}
+
+bool LostPatches::add(const Overlay& overlay, Patch&& patch) {
+  if (patch.is_append() || patch.first == patch.from) patch.winner = overlay.winner_over(patch);
+  return add(std::move(patch));
 }
 
 bool LostPatches::add_orphan(const KeyState& key, Patch&& patch) {
@@ -221,7 +292,8 @@ bool ExtentLoss::add(uint64_t slot, const ExtentSlot::Version& version) {
 JournalRecord ExtentLoss::record() const {
   JournalRecord whole = record_;
   whole.value += std::to_string(end_);
-  whole.field = hex_digits_of(extent_row(place_, hash_of({}, whole.value).low).id);
+  const uint64_t numbers = uint64_t{raw(winner_)} << 4 * kDigitsOfLossNumber | place_;
+  whole.field = hex_digits_of(extent_row(numbers, hash_of({}, whole.value).low).id);
   return whole;
 }
 
@@ -351,7 +423,7 @@ std::vector<ExtentLoss> ExtentLosses::of_family(const Family& family) const {
   for (const Overlay::Run& run : string.overlay().runs()) {
     LostPatches appends;
     string.overlay().visit_run(run, run.shown,
-                               [&appends](Patch&& one) { return appends.add(std::move(one)); });
+                               [&](Patch&& one) { return appends.add(string.overlay(), std::move(one)); });
     for (ExtentLoss& loss : appends.take()) losses.emplace_back(std::move(loss)).run = run;
   }
   return losses;
@@ -382,9 +454,10 @@ std::vector<ExtentLoss> ExtentLosses::at(uint64_t place) const {
     append_losses(losses, run_from(family.string.base(), place).all());
     const Overlay& overlay = family.string.overlay();
     LostPatches ranges;
-    visit_lost_ranges(
-        overlay, 8 * offset_of_slot(place), end_of_lost_ranges(overlay, place),
-        [&](Patch&& patch) { return slot_at(patch.from / 8) != place || ranges.add(std::move(patch)); });
+    visit_lost_ranges(overlay, 8 * offset_of_slot(place), end_of_lost_ranges(overlay, place),
+                      [&](Patch&& patch) {
+                        return slot_at(patch.from / 8) != place || ranges.add(overlay, std::move(patch));
+                      });
     append_losses(losses, ranges.take());
   }
   return losses;
@@ -425,7 +498,7 @@ void ExtentLosses::journal_all(Delta& delta, const std::set<uint64_t>* layers) c
     losers_of(key_, string.base()).journal(delta, family.until_ms);
     LostPatches ranges;
     visit_lost_ranges(string.overlay(), 0, 8 * kBitmapBytesMax,
-                      [&ranges](Patch&& one) { return ranges.add(std::move(one)); });
+                      [&](Patch&& one) { return ranges.add(string.overlay(), std::move(one)); });
     ranges.journal(delta, family.until_ms);
   }
   for (const uint64_t layer : orphans_) {  // The TTL of an orphan is unknown.
@@ -463,10 +536,7 @@ void drop_extent_losses(const KeyState& key, const std::vector<Conflict>& confli
   const ExtentLosses losses(key);
   for (const Conflict& conflict : conflicts) {
     if (conflict.row != RowTag::extent) continue;
-    const Bytes digits = conflict.field.value_or(Bytes()).substr(0, sizeof(RowId));
-    uint64_t place = 0;
-    std::from_chars(digits.data(), digits.data() + digits.size(), place, 16);
-    for (const ExtentLoss& loss : losses.at(place)) {
+    for (const ExtentLoss& loss : losses.at(number_in_field(conflict, 1))) {
       if (name_of(loss.record()) != record_row(conflict)) continue;
       if (!write.delta) write.delta.emplace(key.begin_delta(dot)).contexts.push_back(key.clock());
       loss.remove(write.update());
@@ -479,6 +549,7 @@ void drop_extent_losses(const KeyState& key, const std::vector<Conflict>& confli
     return part.name.tag != RowTag::extent || part.live.empty() || slot_in(part.name.id) > kLastSlot;
   });
   for (const Live* head : leading_heads(key.string())) {
+    keep_losers_lost(key, *head, write.update());
     const ExtentBase string = ExtentString(key, *head).base();
     const ExtentLoss surplus = only_drops ? surplus_of(string) : ExtentLoss();
     if (surplus.is_empty() || std::ranges::count(conflicts, name_of(surplus.record()), record_row) == 0)

@@ -43,6 +43,7 @@ class ExtentLoss {
 
  private:
   uint64_t place_, end_ = 0;
+  NodeNumber winner_{};
   JournalRecord record_{.row = RowTag::extent, .type = RowTag::string};
 };
 
@@ -51,7 +52,7 @@ class ExtentLoss {
 class LostPatches {
  public:
   // These return false if there is no room for the patch. The last loss is then partial.
-  bool add(Patch&& patch);
+  bool add(const Overlay& overlay, Patch&& patch);
   // An orphan's growth is no loss, and its cleared bits are lost only beside a whole value.
   bool add_orphan(const KeyState& key, Patch&& patch);
   bool empty() const { return patches_.empty(); }
@@ -59,6 +60,8 @@ class LostPatches {
   void journal(Delta& delta, uint64_t until_ms);
 
  private:
+  bool add(Patch&& patch);
+
   std::vector<Patch> patches_;
   size_t bytes_ = 0;
   bool is_orphan_ = false;
@@ -79,6 +82,8 @@ class LostRuns {
 
 // Returns whether the encoded journal record holds only a part of its loss.
 bool is_partial_loss(BytesView record);
+// Returns the node of a write against which the conflict has lost, or 0 if that node is unknown.
+NodeNumber winner_of_loss(const Conflict& conflict);
 // If the string exceeds one record, its rest becomes an orphan when this loss is removed.
 ExtentLoss loss_of_whole(const KeyState& key, const ExtentString& string);
 // The result holds as much of the surplus as fits into one record.

@@ -44,6 +44,7 @@ uint64_t Overlay::Run::cut() const {
 
 Part Overlay::Run::new_cut(const Dot& dot) const {
   Patch wider{.kind = Patch::Kind::cut, .from = std::min(shown, cut()), .to = end, .run = number, .dot = dot};
+  wider.digest = raw(winner);
   wider.row = wider.row_in(layer);
   for (const Patch& earlier : cuts) wider.to = std::max(wider.to, earlier.to);
   Part part = wider.addition();
@@ -98,6 +99,7 @@ void Overlay::add_run(uint64_t layer, Patch&& last) {
     run.end = std::max(run.start, run.last.to);
     run.shown = std::clamp(run.cut(), run.start, run.end);
   }
+  if (!run.cuts.empty()) run.winner = static_cast<NodeNumber>(run.cuts.front().digest);
   runs_.push_back(std::move(run));
 }
 
@@ -123,6 +125,7 @@ bool Overlay::check_support(Run& run) const {
   run.is_waiting =
       parent == nullptr || (parent->cuts.empty() && (parent->is_waiting || parent->shown == parent->end));
   run.shown = run.start;
+  if (parent != nullptr) run.winner = parent->winner;
   return false;
 }
 
@@ -137,9 +140,13 @@ void Overlay::decide_forks(uint64_t base_tail) {
       visit_appends(*leader, run.start, run.start + 1, keep_first(rival));
     if (rival && (rival->order() > run.first.order()) != canary("earlier_append_wins")) {
       run.shown = run.start;
+      run.winner = rival->dot.actor.node;
       continue;
     }
-    if (rival && leader != nullptr) leader->shown = rival->from;
+    if (rival && leader != nullptr) {
+      leader->shown = rival->from;
+      leader->winner = run.first.dot.actor.node;
+    }
     leader = &run;
   }
 }
@@ -150,7 +157,10 @@ void Overlay::yield_to_ranges(Run& run) {
     const auto stays = [&range](Patch&& append) { return !displaces(range, append); };
     if (!is_supported(range) || visit_appends(run, range.first, range.end(), stays)) return true;
     visit_run(run, run.start, [&](Patch&& append) {
-      if (!range.has_seen(append)) run.shown = std::min(run.shown, append.from);
+      if (append.from < run.shown && !range.has_seen(append)) {
+        run.shown = append.from;
+        run.winner = range.writer().actor.node;
+      }
       return append.to < run.shown;
     });
     return run.start < run.shown;
@@ -301,6 +311,21 @@ Fate Overlay::fate(const Patch& patch) const {
   const auto [known, is_new] = fates_of_wide_.try_emplace(patch.order());
   if (is_new) known->second = fate_among_rivals(patch);
   return known->second;
+}
+
+NodeNumber Overlay::winner_over(const Patch& lost) const {
+  NodeNumber winner{};
+  if (lost.is_append() || !is_supported(lost)) {
+    const Run* run = find_run(lost.is_append() ? lost.run : lost.parent);
+    return run != nullptr ? run->winner : winner;
+  }
+  visit_foreign(lost, [&](Patch&& other) {
+    if (!displaces(other, lost) || !(other.is_append() ? fate(other) == Fate::shown : is_supported(other)))
+      return true;
+    winner = other.writer().actor.node;
+    return false;
+  });
+  return winner;
 }
 
 void Overlay::close_lost_holes(Patch& patch) const {

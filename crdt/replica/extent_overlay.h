@@ -29,6 +29,7 @@ class Overlay {
     Patch first = {}, last = {};
     std::vector<Patch> cuts = {};
     bool is_waiting = false;  // The bytes before the run may still arrive.
+    NodeNumber winner = {};   // A write of this node has displaced the appends from `shown` on.
 
     uint64_t cut() const;
     // Returns the part that makes the loss of the run's end final.
@@ -47,6 +48,10 @@ class Overlay {
   // Returns the end of the extents, or of the last patch that counts.
   uint64_t end() const;
   Fate fate(const Patch& patch) const;
+  // Returns the node of a write against which the patch has lost, or 0 if that node is unknown.
+  NodeNumber winner_over(const Patch& lost) const;
+  // Returns whether an earlier, equal start stands for the patch.
+  bool repeats_start(const Patch& patch) const;
   // Removes those holes from a copy whose writes do not count.
   void close_lost_holes(Patch& patch) const;
   // Returns false only if all ranges and bits count, or are moot.
@@ -92,7 +97,6 @@ class Overlay {
   bool visit_appends(const Run& run, uint64_t from, uint64_t to, const PatchVisitor& visit) const;
   bool visit_foreign(const Patch& patch, const PatchVisitor& visit) const;
   std::vector<Patch> equal_starts(const Patch& patch) const;
-  bool repeats_start(const Patch& patch) const;
   Fate fate_among_rivals(const Patch& patch) const;
 
   const KeyRows* key_ = nullptr;

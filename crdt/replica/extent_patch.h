@@ -47,7 +47,7 @@ struct Patch {
   // Unless `parent` is 0, the write counts only if that run counts up to the position `need`.
   uint32_t parent = 0;
   uint64_t need = 0;
-  uint64_t digest = 0;  // This is a hash of all bits of a range.
+  uint64_t digest = 0;  // This is a hash of all bits of a range. A cut has its run's winner here.
   Bytes seen = {};      // This is the writer's packed version vector, without the writer's node.
   Bytes bytes = {};     // These bytes begin with the byte that has the bit `first`.
   Hlc stamp = {};       // The timestamp exceeds those of the overlapping patches that the writer had.
@@ -58,6 +58,7 @@ struct Patch {
   // A copy spares the bits of these later writes, which may be folded before it arrives. They have no bytes,
   // and ascend by `from`.
   std::vector<Patch> holes = {};
+  NodeNumber winner = {};  // LostPatches sets this field, which is not stored.
 
   uint64_t end() const { return std::min(to, (first / kExtentBits + 1) * kExtentBits); }
   bool is_bit() const { return kind <= Kind::clear_bit; }

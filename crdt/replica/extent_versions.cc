@@ -69,7 +69,7 @@ void RangeVersions::replace(std::vector<Patch> earlier, Patch& write) {
     }
     if (stays) continue;
     delta_.parts.push_back(patch.removal());
-    if (fate == Fate::lost) lost_.add(Patch(patch));
+    if (fate == Fate::lost) lost_.add(overlay_, Patch(patch));
   }
 }
 

@@ -80,8 +80,9 @@ Conflict lost_conflict(JournalRecord&& record, const std::vector<Live>& live) {
   Conflict out = conflict_of(record);
   out.lost = true;
   data_type(out.row).describe_lost(std::move(record), out);
+  const bool names_winner = !out.by.empty();
   for (const Live& l : live) {
-    out.by.push_back(l.dot);
+    if (!names_winner) out.by.push_back(l.dot);
     out.until_ms = l.until_ms;  // Every dot of the record carries the lost value's expiry time.
   }
   return out;

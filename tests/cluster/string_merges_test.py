@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Programs that change one bitmap, array or log from two regions, and what their changes cost (rule 84)."""
 
+import json
 import random
 from collections.abc import Sequence
 
@@ -62,6 +63,13 @@ class StringMerges(SharedClusterTest):
         self.assert_reads(4, "DBSIZE")
         self.assertEqual(sorted(self.eu.call("KEYS", "*")), sorted(key.encode() for key in keys))
         self.assert_no_conflict(*keys)
+
+    def test_a_lost_append_names_both_regions(self) -> None:
+        self.eu.call("APPEND", "named", "." * 5000)
+        self.run_apart((self.eu, [("APPEND", "named", "loser")]), (self.us, [("APPEND", "named", "winner")]))
+        await_cleanup(self.cluster, ["named"])
+        listed = map(json.loads, self.cluster.atoll("conflicts", "--json").splitlines())
+        self.assertEqual([one["regions"] for one in listed if one["key"] == "named"], [["eu", "us"]])
 
     def test_a_bit_that_loses_against_a_new_counter_is_listed_at_once(self) -> None:
         self.eu.call("SETBIT", "reused", 1, 1)

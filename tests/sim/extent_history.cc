@@ -486,6 +486,81 @@ class ExtentHistory : ExtentRegions {
     settle();
     expect(extent_rows() == 0 && is_in_conflict("@10:6:change"), "an overtaken conversion leaves rows");
   }
+  void restore_meets_deleted_winner() {
+    run(0, {of(Op::append, base_), of(Op::append, "loser")});
+    run(1, {of(Op::append, base_), of(Op::append, "winner")});
+    run(1, {of(Op::del)});
+    for (const size_t at : {0, 0, 1, 2, 2}) deliver(at);
+    clean_up(0);
+    restore(2, conflicts(2).at(0));
+    settle();
+    expect(!value().starts_with(base_ + "loser") && is_in_conflict("loser"),
+           "a restored APPEND is at its old place, too");
+  }
+  // Each region's writes overlap only those of the next region.
+  void drop_meets_earlier_loser() {
+    const std::vector<std::array<Request, 3>> chains{
+        {range(1020, "earliest"), range(1026, "middle"), range(1030, "last")},
+        {of(Op::append, "earliest"), range(4996, "middle"), range(4994, "last")},
+        {of(Op::append, "earliest"), of(Op::append, "middle" + base_), range(6000, "last")}};
+    for (const auto& writes : chains)
+      for (const bool restores : {false, true}) {
+        ExtentHistory fresh(1);
+        fresh.remove_middle_loser(writes, restores);
+      }
+  }
+  void losses_name_their_winner() {
+    const auto expect_winner = [this] {
+      expect(!conflicts().empty(), "a loss is not listed");
+      for (const crdt::Conflict& one : conflicts())
+        expect(one.by.size() == 1 && one.by.front().actor.node == sites_[2].next.actor.node,
+               "a loss does not name its winner");
+    };
+    for (const Request& loser : {of(Op::append, "loser"), range(4999, "loser")})
+      for (const Request& winner : {of(Op::append, "winner"), range(5000, "winner")}) {
+        race({of(Op::del), of(Op::append, base_)}, {}, {});
+        run(1, {loser});
+        run(2, {winner});
+        deliver_all();
+        expect_winner();
+        settle();
+        expect_winner();
+      }
+  }
+  void preparations_lose_no_bit_silently() {
+    uint64_t one = 0;
+    const auto expect_kept = [this](uint64_t at) {
+      expect(has_bit(at) != is_in_conflict("b" + std::to_string(at) + ":1:1"),
+             "a bit has vanished, or shows and is listed");
+    };
+    const Bytes zeros(5000, '\0');
+    for (const auto& [start, step] : {std::pair(base_, of(Op::append, zeros)),
+                                      {base_ + base_, range(4000, zeros)},
+                                      {zeros + zeros, range(4000, zeros)}}) {
+      one += 2;
+      race({of(Op::set, start)}, {step, bit(50'000 + one)}, {step, bit(50'001 + one)});
+      for (const uint64_t at : {50'000, 50'001}) expect_kept(at + one);
+    }
+    for (const bool is_changed : {false, true}) {
+      std::vector reset{of(Op::del), of(Op::set, base_)};
+      if (is_changed) reset.push_back(bit(8));
+      race({of(Op::set, base_), bit(0)}, reset, {bit(8 * ++one)});
+      expect_kept(8 * one);
+    }
+  }
+  void direct_padding_is_noticed() {
+    for (uint16_t i = 0; i < 3; ++i)
+      sites_[i].data.set_origin({.region = RegionId{i}, .regions = 3, .has_extents = true});
+    const auto is_complete = [this] {
+      return crdt::check_appends_arrived({sites_[2].data, "k", crdt::KeyState::to_describe}).has_value();
+    };
+    overtaking({of(Op::append, base_)}, of(Op::append, base_), of(Op::append, "!"));
+    expect(value(2) == base_ && is_complete(), "a string that ends at its gap cannot be saved");
+    overtaking({}, of(Op::append, base_), range(15'010, "!"));
+    expect(value(2).at(12'000) == '\0' && !is_complete(), "zeros can be saved in place of an APPEND");
+    deliver_all();
+    expect(is_complete(), "a complete string cannot be saved");
+  }
   void one_region_writes_in_place() {
     sites_[0].data.set_origin({.has_extents = true});
     run(0, {of(Op::append, base_)});
@@ -508,6 +583,16 @@ class ExtentHistory : ExtentRegions {
   }
 
  private:
+  void remove_middle_loser(const std::array<Request, 3>& writes, bool restores) {
+    race({of(Op::append, base_)}, {}, {});
+    for (const size_t at : {0, 0, 1, 2}) run(at, {writes.at(at)});
+    deliver_all();
+    for (const crdt::Conflict& one : conflicts())
+      if (one.value.find("middle") != Bytes::npos) restores ? restore(1, one) : drop(1, one);
+    settle();
+    expect(value().find("rlie") == Bytes::npos && is_in_conflict("earliest") && !is_in_conflict("middle"),
+           "the removal of a loser uncovers an earlier loser");
+  }
   // The second write follows the first, and reaches the third region alone.
   void overtaking(const std::vector<Request>& before, const Request& first, const Request& second) {
     settle();
@@ -568,7 +653,12 @@ std::optional<std::string> run_extent_history(uint64_t seed) {
                                 &H::survivors_fold_at_once,
                                 &H::lost_bit_stays_lost,
                                 &H::lost_change_meets_ttl,
-                                &H::delete_overtakes_conversion};
+                                &H::delete_overtakes_conversion,
+                                &H::restore_meets_deleted_winner,
+                                &H::drop_meets_earlier_loser,
+                                &H::losses_name_their_winner,
+                                &H::preparations_lose_no_bit_silently,
+                                &H::direct_padding_is_noticed};
   return what_fails([&] {
     seed - 1 < kStories.size() ? (ExtentHistory(seed).*kStories.at(seed - 1))()
                                : run_random_extent_history(seed);

@@ -96,6 +96,12 @@ class ExtentType final : public PlacedItems {
     if (slot >= kFirstExtentSlot && slot <= kLastSlot) ++out.extent_count;
   }
   void describe_shown(const KeyState&, Conflict&) const override {}
+  // The record has only the node of the winner's dot, which is all that reports use.
+  void describe_lost(JournalRecord&& record, Conflict& conflict) const override {
+    PlacedItems::describe_lost(std::move(record), conflict);
+    if (const NodeNumber winner = winner_of_loss(conflict); winner != NodeNumber{})
+      conflict.by.emplace_back(conflict.dot).actor.node = winner;
+  }
 
   // Lost appends go to the string's present end, and all other writes to their old places.
   Result<Mutation> write_back(Replica& replica, const WriteBack& request) const override {
