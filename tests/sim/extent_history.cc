@@ -384,7 +384,7 @@ class ExtentHistory : ExtentRegions {
     expect(value().starts_with("ddXXddYY.") && conflicts().empty(), "a copy covers a later write");
   }
   void fold_overtakes_rewrite() {
-    race({of(Op::append, base_)}, {}, {});
+    race({of(Op::append, base_)}, {range(100, "folded")}, {});  // A first fold would be empty.
     for (const char letter : {'a', 'b', 'c', 'd'}) run(1, {range(0, Bytes(8, letter))});
     run(1, {range(2, "XX")});
     deliver_all();
