@@ -7,6 +7,7 @@
 
 #include "region/rdb/payload_reader.h"
 #include "region/rdb/repeats.h"
+#include "region/resp/dispatch/command.h"
 #include "tools/atoll/transfer/mirror/census.h"
 #include "tools/atoll/transfer/mirror/source.h"
 #include "tools/atoll/transfer/mirror/stream_watch.h"
@@ -15,6 +16,12 @@
 
 namespace atolldb::tools::migration {
 namespace {
+
+bool pops_from_queue(const std::string& name) {
+  const resp::Command* const command = resp::find_command(name);
+  return command != nullptr && command->has(resp::Command::kPops | resp::Command::kSwaps) &&
+         (command->is_in("list") || command->is_in("sorted-set"));
+}
 
 // A key that changes many times during this pause is copied once.
 constexpr Duration kNoticesEvery = Duration::millis(50);
@@ -168,9 +175,7 @@ class FollowedRedis final : public Source {
     for (Server& server : redis_.servers()) {
       const auto info = server.ask_info("commandstats");
       if (!info) return info.error();
-      for (const std::string command :
-           {"lpop", "rpop", "lmpop", "rpoplpush", "lmove", "zpopmin", "zpopmax", "zmpop"})
-        pops += info->number("cmdstat_" + command) + info->number("cmdstat_b" + command);
+      for (const auto& [name, calls] : info->numbers("cmdstat_")) pops += pops_from_queue(name) ? calls : 0;
     }
     return pops;
   }

@@ -15,7 +15,7 @@ Result<bool> accepts_token_of(const Cluster& cluster, Connection& server) {
   if (page.token.empty()) return {Errc::unavailable, "the cluster has issued no session token"};
   const auto reply = server.call({"ATOLL.TOKEN", region::token_text(page.token)});
   if (reply) return true;
-  if (reply.error().message.find("no node of this cluster has made") != std::string::npos) return false;
+  if (reply.error().code == Errc::corrupt) return false;
   return reply.error();
 }
 

@@ -102,6 +102,9 @@ Error Connection::refusal(const std::string& command, const Bytes& text) const {
   if (begins_with_any(text, {"LOADING", "BUSY", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "ERR max number"}))
     return {Errc::unavailable, message};
   if (text.starts_with("READONLY")) return {Errc::behind, message};
+  // Atoll's reply to another cluster's session token has no code of its own.
+  if (text.starts_with("ERR token:") && text.find("no node of this cluster has made") != Bytes::npos)
+    return {Errc::corrupt, message};
   if (text.starts_with("NOAUTH"))
     return {Errc::forbidden,
             peer_ + " requires a password: pass it with --password-from FILE, or in the URL"};
