@@ -22,12 +22,19 @@ bool inside(const Calm& calm, const Operation& o) {
 }
 
 // A replica that has made weak writes by itself deposes the coordinator when it is heard again (rule 35).
+// That happens soon after such a write, or at the election that brings the write to the other replicas.
 bool meets_lone_candidate(const Evidence& e, const Calm& calm, const Operation& o) {
-  constexpr Duration kStandsFor = Duration::seconds(5);
+  constexpr Duration kStandsFor = Duration::seconds(5), kElection = Duration::seconds(1);
+  const auto is_handed_on = [&o](const Update& update) {
+    return std::ranges::any_of(update.held_since, [&](const auto& held) {
+      return held.first != update.machine && o.invoked <= held.second + kElection &&
+             held.second <= o.returned + kElection;
+    });
+  };
   return calm.but_for && std::ranges::any_of(e.facts.updates(), [&](const Update& update) {
            return update.machine == *calm.but_for && update.epoch == region::kLoneEpoch &&
-                  update.partition == e.partition_of(o.key) && o.invoked <= update.issued + kStandsFor &&
-                  update.issued <= o.returned;
+                  update.partition == e.partition_of(o.key) && update.issued <= o.returned &&
+                  (o.invoked <= update.issued + kStandsFor || is_handed_on(update));
          });
 }
 
