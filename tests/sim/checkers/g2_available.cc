@@ -25,7 +25,7 @@ bool inside(const Calm& calm, const Operation& o) {
 // That happens soon after such a write, or at the election that brings the write to the other replicas.
 bool meets_lone_candidate(const Evidence& e, const Calm& calm, const Operation& o) {
   constexpr Duration kStandsFor = Duration::seconds(5), kElection = Duration::seconds(1);
-  const auto is_handed_on = [&o](const Update& update) {
+  const auto is_handed_on = [&](const Update& update) {
     return std::ranges::any_of(update.held_since, [&](const auto& held) {
       return held.first != update.machine && o.invoked <= held.second + kElection &&
              held.second <= o.returned + kElection;
