@@ -53,7 +53,7 @@ class GroupScripts(SharedClusterTest):
 
     def test_short_commands_cannot_buffer_unbounded_values(self):
         client = self.connect(4)
-        client.call("SET", "large", bytes(8 << 20))
+        client.call("SET", "large", b"x" * (8 << 20))  # A copy of zeros would be sparse.
 
         def is_refused():
             client.call("MULTI")
