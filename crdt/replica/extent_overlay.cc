@@ -88,7 +88,8 @@ void Overlay::survey(uint64_t layer, uint64_t last_slot) {
 
 // Each append of a run names the previous one as `after`, so the stored appends have no gap.
 void Overlay::add_run(uint64_t layer, Patch&& last) {
-  Run run{.layer = layer, .number = last.run, .last = std::move(last)};
+  Run run{.layer = layer, .number = last.run};
+  run.last = std::move(last);
   const auto take = [&run](Patch&& patch) {
     const bool is_cut = !patch.is_append();
     (is_cut ? run.cuts.emplace_back() : run.first) = std::move(patch);
