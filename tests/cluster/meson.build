@@ -163,8 +163,8 @@ test('cluster long strings', python, args: [files('long_strings_test.py')], env:
 test('cluster long strings, full size', python, args: [files('long_strings_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
-foreach name : ['merges', 'pairs']
-  test('cluster string ' + name, python, args: [files('string_' + name + '_test.py')], env: cluster_environment,
+foreach name : ['string_merges', 'string_pairs']
+  test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')], env: cluster_environment,
     depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 endforeach
 test('cluster string pairs, full size', python, args: [files('string_pairs_test.py'), '--long'], env: cluster_environment,
