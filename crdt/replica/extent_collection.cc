@@ -140,7 +140,8 @@ class LayerCollection {
     for (const Live& head : stored_.live)
       if (names_layer(head, mark.layer)) until_ms = std::max(until_ms, head.until_ms);
     LostPatches lost;
-    const bool waits = remove_patches(mark.layer, deleted, keeps_bits, lost);
+    const bool drops_all = is_unused && mark.state == State::abandoned;
+    const bool waits = remove_patches(mark.layer, drops_all ? key_.clock() : deleted, keeps_bits, lost);
     const std::vector<ExtentLoss> losses = remove_extents(mark.layer, deleted, until_ms);
     if (!is_unused && !canary("unseen_extents_collected")) {
       lost.journal(delta_, any_head_names(stored_.live, mark.layer) ? until_ms : kNever);

@@ -23,6 +23,16 @@ Row read_fenced_row(const KeyRows& key) {
   return row;
 }
 
+// Returns false for the layer of a deleted string, whose concurrent patches have to reach the journal.
+bool is_hidden_from_start(const KeyRows& key, const Row& string, uint64_t layer) {
+  const std::optional<Live> root = root_of_layer(key, layer);
+  if (!root || any_head_names(string.live, layer)) return false;
+  const DotSet converted = source_in(*root).values;
+  return converted.empty() || std::ranges::any_of(string.hidden, [&converted](const Live& l) {
+           return converted.contains(l.dot);
+         });
+}
+
 // No delete has retired the layers that hidden heads have begun, so their collection has to begin here.
 void abandon_hidden_layers(const KeyRows& key, const Row& string, const Dot& dot, std::vector<Part>& parts) {
   if (parts.front().name == header_row() || std::ranges::none_of(string.hidden, &Live::is_head)) return;
@@ -30,9 +40,10 @@ void abandon_hidden_layers(const KeyRows& key, const Row& string, const Dot& dot
   for (const Live& head : string.hidden)
     for (const uint64_t layer : layers_of(head)) {
       const auto at = std::ranges::lower_bound(parts, crdt::mark_row(layer), {}, &Part::name);
-      const bool is_marked = std::ranges::count(marks, layer, &LayerMark::layer) > 0 ||
-                             (at != parts.end() && at->name == crdt::mark_row(layer));
-      if (!is_marked)
+      if (at != parts.end() && at->name == crdt::mark_row(layer)) continue;
+      const auto mark = std::ranges::find(marks, layer, &LayerMark::layer);
+      if (mark == marks.end() ||
+          (mark->state == LayerMark::State::patched && is_hidden_from_start(key, string, layer)))
         parts.insert(at, LayerMark{.layer = layer, .state = LayerMark::State::abandoned}.rewritten(dot));
     }
 }
