@@ -2,9 +2,11 @@
 
 #include <cstdlib>
 #include <filesystem>
+#include <utility>
 
 #include "crdt/types/strings/plain_set.h"
 #include "region/io/config/kept_users.h"
+#include "region/io/config/local_path.h"
 #include "region/io/config/mixed_up_nodes.h"
 #include "region/io/config/node_key.h"
 #include "region/io/daemon_state.h"
@@ -26,6 +28,11 @@ Refusal find_settings(const DaemonOptions& options, Daemon& daemon) {
   if (options.settings_file.empty()) return std::nullopt;
   auto settings = read_settings(options.settings_file);
   if (!settings) return {{ExitCode::usage, settings.error().message}};
+  for (const auto& [name, path] : {std::pair{"file under [access]", settings->access_file},
+                                   std::pair{"certificate under [tls]", settings->tls.certificate},
+                                   std::pair{"key under [tls]", settings->tls.key}})
+    if (const Status local = check_node_path(path); !local)
+      return {{ExitCode::usage, options.settings_file + ": " + name + ": " + local.error().message}};
   daemon.settings = std::move(*settings);
   return std::nullopt;
 }

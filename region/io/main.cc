@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "region/io/config/local_path.h"
 #include "region/io/config/start_file.h"
 #include "region/io/daemon.h"
 #include "region/io/joining/join_messages.h"
@@ -119,6 +120,12 @@ int run(int argc, char** argv) {
   app.add_option("--log-file", options.log_file,
                  "Append the log to this file, which SIGHUP reopens (default: standard error)");
   app.add_flag("--log-json", options.log_json, "Write each log line as a JSON object");
+  for (const char* name :
+       {"--topology", "--data", "--secret-key", "--token-key", "--config", "--join-with", "--log-file"})
+    app.get_option(name)->each([](const std::string& path) {
+      if (const Status local = check_node_path(path); !local)
+        throw CLI::ValidationError(local.error().message);
+    });
   app.footer(
       "Examples:\n"
       "  atolld --topology /etc/atoll/topology.toml --node eu-1 --data /var/lib/atoll/eu-1");

@@ -4,6 +4,7 @@ build_info_lib = static_library('build_info', 'os/build_info.cc', include_direct
 # A node's settings, users and certificates, for nodes and for the command.
 node_config_lib = static_library('node_config',
   'config/hmac.cc',
+  'config/local_path.cc',
   'config/settings.cc',
   'config/token_key.cc',
   'joining/join_handler.cc',

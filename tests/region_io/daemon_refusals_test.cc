@@ -47,6 +47,38 @@ TEST_CASE("atolld: settings that are missing or wrong, exit 2 with the place", "
   check_refused(*rig.start(1, {"--log-file", rig.file("none/log")}), 2, {"none/log", "No such file"});
 }
 
+TEST_CASE("atolld: a remote location in place of a path, exit 2 without its password", "[cluster]") {
+  const DaemonRig rig({1});
+  const std::string path = GENERATE("s3://bucket/x", "gs://bucket/x", "host:path", "ftp://me:hush@host/x");
+  const auto check = [](ChildProcess& process, const std::string& name) {
+    check_refused(process, 2, {name + ": found a remote location", "expected a local path"});
+    CHECK_THAT(process.output(), !Catch::Contains("hush"));
+  };
+  for (const char* flag : {"--secret-key", "--token-key", "--config", "--join-with", "--log-file"})
+    check(*rig.start(1, {flag, path}), flag);
+  check(*rig.run({"--topology", path, "--node", "a-1", "--data", rig.data(1)}), "--topology");
+  check(*rig.run({"--topology", rig.topology_file(), "--node", "a-1", "--data", path}), "--data");
+  const auto check_setting = [&](const std::string& before, const std::string& name) {
+    write_file(rig.file("atolld.toml"), before + " = \"" + path + "\"\n");
+    check(*rig.start(1, {"--config", rig.file("atolld.toml")}), name);
+  };
+  check_setting("[access]\nfile", "file under [access]");
+  check_setting("[tls]\nkey = \"k\"\ncertificate", "certificate under [tls]");
+  check_setting("[tls]\ncertificate = \"c\"\nkey", "key under [tls]");
+}
+
+TEST_CASE("atolld: a local path that looks remote and exists, the path is accepted", "[cluster]") {
+  const DaemonRig rig({1});
+  std::filesystem::create_directories(rig.file("disk:1"));
+  // The node inherits its working directory. It then ends at its name, which it checks after its flags.
+  const std::filesystem::path earlier = std::filesystem::current_path();
+  std::filesystem::current_path(rig.file(""));
+  const auto process = rig.run({"--topology", rig.topology_file(), "--node", "a-3", "--data", "disk:1",
+                                "--token-key", "disk:1/token.key"});
+  std::filesystem::current_path(earlier);
+  check_refused(*process, 2, {"has no node a-3"});
+}
+
 TEST_CASE("atolld: name that the topology does not have, exit 2 with the names it has", "[cluster]") {
   const DaemonRig rig({2});
   check_refused(*rig.run({"--topology", rig.topology_file(), "--node", "a-3", "--data", rig.data(1)}), 2,

@@ -1,29 +1,15 @@
 #include "tools/atoll/base/remote_path.h"
 
-#include <fnmatch.h>
-
 #include <algorithm>
 #include <cctype>
-#include <filesystem>
 
 #include "crdt/base/printable.h"
+#include "region/io/config/local_path.h"
 
 namespace atolldb::tools {
 namespace {
 
 bool is_bucket_character(unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.' || c == '_'; }
-
-// A colon also occurs in the names of local files, such as dump-2026-12-25T21:40.rdb.
-bool has_remote_spelling(const std::string& path) {
-  if (path.starts_with("\\\\")) return true;
-  const size_t colon = path.find(':');
-  if (colon == std::string::npos || path.find('/') < colon) return false;
-  if (path.find("://") != std::string::npos) return true;
-  const std::string beginning = (path + "/").substr(0, colon + 4);
-  std::error_code ignored;
-  return ::fnmatch("*[!.][0-2][0-9]:[0-5][0-9][!0-9]", ("/" + beginning).c_str(), 0) != 0 &&
-         !std::filesystem::is_regular_file(path, ignored);
-}
 
 }  // namespace
 
@@ -55,11 +41,7 @@ Status check_path_spelling(const std::string& path, bool takes_bucket) {
     const auto parsed = parse_bucket_path(path);
     return parsed ? ok() : parsed.error();
   }
-  if (!has_remote_spelling(path)) return ok();
-  const std::string beginning = path.substr(0, path.starts_with('\\') ? 2 : path.find(':') + 1);
-  return {Errc::invalid, "found a remote location that begins with \"" + printable(beginning) +
-                             "\", expected a local path" + (takes_bucket ? " or s3://BUCKET/FOLDER" : "") +
-                             "; if a local name is meant, put ./ before it"};
+  return region::check_local_spelling(path, takes_bucket ? " or s3://BUCKET/FOLDER" : "");
 }
 
 }  // namespace atolldb::tools
