@@ -360,33 +360,21 @@ class Mirror(ImportTest):
         self.source.run(("DEL", *names(40)))
         self.assert_keeps(follower, 520)
 
-    def test_a_queue_that_drains_is_no_loss_and_hides_none(self) -> None:
-        self.open()
-        jobs = names(300, "job:")
-        for drains in (False, True):
-            self.reset(*fill(20), *fill(300, "job:"), ("RPUSH", "queue", *range(300)))
-            follower = self.following()
-            for first in (0, 100, 200) if drains else ():
-                self.source.run(("LPOP", "queue", 100), ("DEL", *jobs[first:first + 100]))
-                follower.catch_up()
-            self.assertEqual(len(self.held()), 20 if drains else 321)
-            self.source.run(("DEL", "queue", *jobs, *names(20)))
-            self.assert_keeps(follower, 10 if drains else 160)
-
-    def test_a_queue_whose_copy_is_postponed_is_read_for_its_finished_jobs(self) -> None:
-        self.open(*fill(300, "job:"), ("RPUSH", "queue", *range(10_000)))
-        follower = self.following()
-        self.source.run(("RPUSH", "queue", "last"))
-        follower.wait("the queue is copied", lambda: self.target.run(("LINDEX", "queue", -1)) == [b"last"])
-        self.source.run(("LPOP", "queue", 300), ("DEL", *names(300, "job:")))
-        follower.catch_up()
-        self.cut_over(follower)
-
     def test_an_index_that_shrinks_excuses_no_loss(self) -> None:
         self.open(*fill(100, "user:"), *(("ZADD", "users", n, n) for n in range(100)))
         follower = self.following()
         self.source.run(("ZREM", "users", *range(90)), ("DEL", *names(90, "user:")))
         self.assert_keeps(follower, 50)
+
+    def test_an_index_that_is_purged_with_its_keys_is_no_queue(self) -> None:
+        self.open()
+        listed, ranked = [("RPUSH", "ids", *range(100))], [("ZADD", "user:all", n, n) for n in range(100)]
+        for index, purge in ((listed, [("LREM", "ids", 1, n) for n in range(90)]), (listed, [("LTRIM", "ids", 90, -1)]),
+                             (ranked, [("ZREM", "user:all", *range(90))])):
+            self.reset(*fill(100, "user:"), *index, *[("LPOP", "earlier")] * 100)
+            follower = self.following()
+            self.source.run(*purge, ("DEL", *names(90, "user:")))
+            self.assert_keeps(follower, 50)
 
     def test_keys_that_gain_or_lose_a_ttl_are_no_loss(self):
         self.open(*fill(30))
@@ -470,6 +458,38 @@ class FromRedis(Mirror):
         self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
         self.cut_over(self.following("--allow-mass-deletion"))
 
+    def test_a_queue_that_drains_is_no_loss_and_hides_none(self) -> None:
+        self.open()
+        jobs = names(300, "job:")
+        for drains in (False, True):
+            self.reset(*fill(20), *fill(300, "job:"), ("RPUSH", "queue", *range(300)))
+            follower = self.following()
+            for first in (0, 100, 200) if drains else ():
+                self.source.run(*[("LPOP", "queue")] * 100, ("DEL", *jobs[first:first + 100]))
+                follower.catch_up()
+            self.assertEqual(len(self.held()), 20 if drains else 321)
+            self.source.run(("DEL", "queue", *jobs, *names(20)))
+            self.assert_keeps(follower, 10 if drains else 160)
+
+    def test_a_queue_whose_copy_is_postponed_is_read_for_its_finished_jobs(self) -> None:
+        self.open(*fill(300, "job:"), ("RPUSH", "queue", *range(10_000)))
+        follower = self.following()
+        self.source.run(("RPUSH", "queue", "last"))
+        follower.wait("the queue is copied", lambda: self.target.run(("LINDEX", "queue", -1)) == [b"last"])
+        self.source.run(*[("LPOP", "queue")] * 300, ("DEL", *names(300, "job:")))
+        follower.catch_up()
+        self.cut_over(follower)
+
+    def test_a_queue_with_a_list_of_running_jobs_drains(self) -> None:
+        self.open(*fill(300, "bull:mail:"), *(("LPUSH", "bull:mail:wait", n) for n in range(300)))
+        follower = self.following()
+        for first in (0, 100, 200):
+            self.source.run(*[("RPOPLPUSH", "bull:mail:wait", "bull:mail:active")] * 100)
+            follower.catch_up()
+            self.source.run(*(command for n in range(first, first + 100)
+                              for command in (("LREM", "bull:mail:active", -1, n), ("DEL", f"bull:mail:{n}"))))
+        self.cut_over(follower)
+
     def test_a_queue_that_vanishes_has_drained_only_if_it_was_popped(self) -> None:
         self.open()
         queues = names(8, "bull:mail")
@@ -541,6 +561,13 @@ class Export(Mirror):
         disk, snapshot = self.source.cluster.node_dir("eu-1"), os.path.join(self.source.cluster.root, "snapshot")
         copy(disk, snapshot)
         return lambda: copy(snapshot, disk)
+
+    def test_a_backlog_of_jobs_drains_only_with_consent(self) -> None:
+        self.open(*fill(100, "job:"), ("RPUSH", "queue", *range(100)))
+        follower = self.following()
+        self.source.run(*[("LPOP", "queue")] * 90, ("DEL", *names(90, "job:")))
+        self.assert_keeps(follower, 50)
+        self.cut_over(self.following("--allow-mass-deletion"))
 
     def test_a_resumed_export_notices_an_older_backup_with_the_same_keys(self):
         self.open(*fill(20))
@@ -673,7 +700,7 @@ class Export(Mirror):
 
 
 class ToRedis(Export):
-    stores, quick = (ClusterStore, RedisStore), ("kills_of", "lost_disks", "mapped")
+    stores, quick = (ClusterStore, RedisStore), ("kills_of", "lost_disks", "mapped", "an_index_that_is")
 
 
 class BetweenClusters(Export):

@@ -130,11 +130,13 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
   FinishedJobs jobs(ledger);
   Bytes queue = "queue", before_id, after_id;
   bool is_list = true;
+  uint64_t pops = 1000;
   const auto queue_from = [&](int first) {
     FinishedJobs::Items items;
     for (int id = first; id < 100; ++id)
       items.add(queue, is_list, Bytes(before_id).append(std::to_string(id)).append(after_id));
-    jobs.note_items(Key(queue), items, now);
+    jobs.note_items(Key(queue), items);
+    jobs.note_pops(pops, now);
     return ledger.balance().lost;
   };
   const auto lose = [&](const std::string& family, int first, int end) {
@@ -151,12 +153,22 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
     CHECK(queue_from(50) == 0);
     CHECK(lose("job:", 10, 100) == 0);
   }
-  SECTION("a queue that vanishes needs a recent pop for each item") {
-    const uint64_t pops = GENERATE(0U, 599U, 600U);
+  SECTION("a queue that shrinks or vanishes needs a recent pop for each item") {
+    const unsigned left = GENERATE(90U, 100U), lacking = GENERATE(0U, 1U, 90U);
     jobs.spend_pops(500);
-    queue_from(100);
-    jobs.note_pops(pops, now);
-    CHECK(lose("job:", 0, 100) == (pops == 600 ? 0 : 100));
+    pops = 500 + left - lacking;
+    queue_from(static_cast<int>(left));
+    CHECK(lose("job:", 0, static_cast<int>(left)) == (lacking == 0 ? 0 : left));
+  }
+  SECTION("a pop explains a departure from two queues, but not from three") {
+    pops = 50;
+    for (const char* name : {"running", "waiting", "index"}) {
+      queue = name;
+      before_id = queue + "-";
+      queue_from(0);
+      queue_from(50);
+      CHECK(lose("job:" + before_id, 0, 50) == (queue == "index" ? 50 : 0));
+    }
   }
   SECTION("a sorted set stands only for the keys of its own program") {
     queue = "bull:mail:delayed";

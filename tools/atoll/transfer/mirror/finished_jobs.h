@@ -2,13 +2,12 @@
 // Tells the keys of finished jobs from lost keys (docs/internals/import.md). Owned by LossGuard.
 //
 // A key's name has an *id*, and the part before the id is the key's *family*. A lost key is a finished job
-// if, at about the same time, an item with its id leaves a list or sorted set. An accident deletes a queue
-// together with its jobs, so the items of a vanished queue count only if the source has run as many pops.
+// if, at about the same time, an item with its id leaves a list or sorted set. An accident may delete or
+// shrink an index together with its keys, so the items count only if the source has run as many pops.
 //
 // A mirror sees only some states of a queue, and a job may have several keys. Each finished job therefore
 // excuses a few more keys of its family. A table that overflows forgets, and so excuses fewer keys.
 
-#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <map>
@@ -27,6 +26,7 @@ class FinishedJobs {
   struct Items {
     uint64_t count = 0;
     std::vector<Id> ids = {};
+    size_t ids_of_item_max = 1;
 
     void add(BytesView queue, bool is_list, BytesView item);
   };
@@ -35,13 +35,13 @@ class FinishedJobs {
   explicit FinishedJobs(LossLedger& ledger) : ledger_(ledger) {}
 
   // Takes each key that is copied. `items` is empty unless the key is a list or a sorted set.
-  void note_items(KeyView key, Items items, uint64_t now_ms);
+  void note_items(KeyView key, Items items);
   std::vector<Key> queues() const;
-  bool has_vanished_queues() const { return !vanished_.empty(); }
-  // Takes the source's count of pops, and judges the queues that have vanished since the last call.
+  bool has_departures() const { return !departures_.empty(); }
+  // Takes the source's count of pops, and judges the items that have left their queues since the last call.
   void note_pops(uint64_t pops, uint64_t now_ms);
   // The queues have been read after this many pops, so those pops explain no later change.
-  void spend_pops(uint64_t pops) { spent_pops_ = std::max(spent_pops_, pops); }
+  void spend_pops(uint64_t pops);
   // Takes each key that the ledger has counted as lost, with the end that the key had.
   void note_loss(KeyView key, uint64_t end, uint64_t now_ms);
   // Takes each young key that goes, because the id of a young job must not excuse an unrelated key.
@@ -65,8 +65,9 @@ class FinishedJobs {
   LossLedger& ledger_;
   std::map<Key, Items, KeyLess> queues_;  // The ids of each queue are sorted.
   size_t queued_ = 0;                     // This counts the ids and the bytes of the names in `queues_`.
-  std::vector<Items> vanished_;
+  std::vector<Items> departures_;         // Each entry has left one queue between two reads.
   uint64_t spent_pops_ = 0;
+  uint64_t explained_ = 0;  // The pops after `spent_pops_` have explained the departures of this many items.
   std::unordered_map<Family, uint64_t> unexcused_;
   std::array<Period, 2> periods_;  // The present period comes first.
   uint64_t period_began_ms_ = 0;

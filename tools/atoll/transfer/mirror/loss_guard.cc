@@ -164,8 +164,8 @@ Status LossGuard::note_copied_until(Instant until) {
   return count_pops();
 }
 
-Status LossGuard::judge_vanished_queues() {
-  if (!jobs_.has_vanished_queues()) return ok();
+Status LossGuard::judge_departures() {
+  if (!jobs_.has_departures()) return ok();
   const auto pops = source_.count_pops();
   if (!pops) return pops.error();
   jobs_.note_pops(*pops, wall_now_ms());
@@ -174,14 +174,14 @@ Status LossGuard::judge_vanished_queues() {
 
 // A long queue is copied far less often than its jobs end, so the guard reads the queues before it refuses.
 Status LossGuard::admit() {
-  Status status = judge_vanished_queues();
+  Status status = judge_departures();
   if (status) status = judge_balance();
   if (status || status.error().code != Errc::refused) return status;
   const Status read = source_.read_keys(jobs_.queues(), Source::Purpose::compare, [this](KeyContent&& queue) {
     note_items(queue);
     return ok();
   });
-  return read && judge_vanished_queues() ? judge_balance() : status;
+  return read && judge_departures() ? judge_balance() : status;
 }
 
 // The source's count shows a loss earlier than its notices do, and it lacks the keys that have expired.

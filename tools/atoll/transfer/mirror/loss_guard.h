@@ -85,7 +85,7 @@ class LossGuard {
   }
   // Takes each key that is read for a copy, even if the target has the same content.
   void note_items(KeyContent& key) {
-    if (!allows_all_) jobs_.note_items(key.key(), key.take_queued(), wall_now_ms());
+    if (!allows_all_) jobs_.note_items(key.key(), key.take_queued());
   }
   // The target has all changes that were made before this time.
   Status note_copied_until(Instant until);
@@ -103,7 +103,7 @@ class LossGuard {
   Status judge(const Overlap& overlap, const History& history);
   Result<std::string> require_continuity(const History& history, const Compare& compare);
   Status judge_balance();
-  Status judge_vanished_queues();
+  Status judge_departures();
   Status count_pops();
   Status renew_bookmark();
   Result<uint64_t> count_source(uint64_t kept, uint64_t enough);
