@@ -167,7 +167,7 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
       before_id = queue + "-";
       queue_from(0);
       queue_from(50);
-      CHECK(lose("job:" + before_id, 0, 50) == (queue == "index" ? 50 : 0));
+      CHECK(lose(queue + ":" + before_id, 0, 50) == (queue == "index" ? 50 : 0));
     }
   }
   SECTION("a sorted set stands only for the keys of its own program") {
