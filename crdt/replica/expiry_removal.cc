@@ -383,12 +383,31 @@ class Removal {
   bool removes_any_ = false, may_be_extended_ = false, has_more_ = false;
 };
 
+// A total whose timers have passed lasts as long as a sibling that those timers had not seen. Without the
+// timers, the total would outlive that sibling. Returns the first expiry time of such a total.
+std::optional<uint64_t> end_of_total_beside_sibling(const KeyState& key) {
+  const Lifetimes& of_key = key.lifetimes();
+  std::optional<uint64_t> first;
+  if (of_key.timers().empty() || key.string().live.empty()) return first;
+  for (const HeldRow& total : key.totals()) {
+    if (total.row.live.empty()) continue;
+    const Row stored = key.stored(total.name);
+    const Live& l = stored.live.front();
+    const uint64_t until_ms = of_key.expiry_of(RowTag::total, stored, l).until_ms;
+    if (until_ms < l.until_ms && of_key.timers_have_ended(RowTag::total, l))
+      first = std::min(first.value_or(kNever), until_ms);
+  }
+  return first;
+}
+
 Expired remove_expired_values(const KeyState& key, const Dot& dot, IdleTimers* idle) {
   const Replica& replica = key.replica();
+  const uint64_t look_again_ms = (replica.time() / kLookAgainMs + 2) * kLookAgainMs;
   // The list is copied, because the search for dependents reads the key again.
   for (const Timer& timer : std::vector(key.lifetimes().timers()))
-    if (relies_on_expired(key, timer))
-      return {std::nullopt, std::min(timer.until_ms, (replica.time() / kLookAgainMs + 2) * kLookAgainMs)};
+    if (relies_on_expired(key, timer)) return {std::nullopt, std::min(timer.until_ms, look_again_ms)};
+  if (const std::optional<uint64_t> end_ms = end_of_total_beside_sibling(key))
+    return {std::nullopt, std::min(*end_ms, look_again_ms)};
   for (const Collection& one : kCollections) {
     if (!one.has_values || one.tag == RowTag::extent || !key.has_item_rows() || key.type() != Type::none)
       continue;

@@ -103,6 +103,22 @@ TEST_CASE("lives: a counter goes through several lives, an extension of the firs
   CHECK(us.value() == (is_decimal ? "10" : "20"));
 }
 
+TEST_CASE(
+    "lives: a counter's TTL passes beside a concurrent SET with a longer TTL, the counter ends with that SET",
+    "[crdt]") {
+  KeyWriter eu(1), us(2);
+  if (GENERATE(false, true)) eu.replica.apply(us.set_if_absent("100", kNever));
+  eu.replica.apply(us.add(Amount(5)));
+  eu.replica.apply(us.expire(kFirstEnd));
+  eu.replica.apply(KeyWriter(3).set_if_absent("10", kExtendedEnd));
+  for (const uint64_t now_ms : {kFirstEnd, kExtendedEnd}) {
+    eu.replica.set_time(now_ms);
+    CHECK(strings::read(eu.replica, "k")->value == (now_ms == kFirstEnd ? "15" : ""));
+    eu.remove_expired();
+  }
+  CHECK(KeyState(eu.replica, "k", KeyState::to_read).type() == Type::none);
+}
+
 TEST_CASE("lives: a region that is not heard extends a later life, the members of that life stay",
           "[crdt][G4]") {
   KeyWriter eu(1), us(2);

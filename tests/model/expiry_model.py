@@ -235,6 +235,24 @@ def check_longer_ttl() -> None:
     BUGS.discard("a removal ends the longer TTL")
 
 
+def check_total_beside_sibling() -> None:
+    """A counter's TTL passes beside a concurrent SET with a longer TTL.  The key must end with that SET."""
+    def survives() -> bool:
+        world = World("AB", "k")
+        actions: list[Action] = [
+            ("write", 1, "add", "k", 1, None), ("write", 1, "expire", "k", None, 3), ("write", 0, "set", "k", 2, 15),
+            ("tick", 8), ("mark", 1), ("exchange", 0, 1), ("hear", 0, -1), ("remove", 0, "k")]
+        for action in actions:
+            world.step(action)
+        return world.regions[0].at("k", 1000).holds("k")
+    if survives():
+        sys.exit("VIOLATION: a counter has outlived both of its TTLs")
+    BUGS.add("a removal frees a total from its TTL")
+    if not survives():
+        sys.exit("the loss of the counter's TTL went unnoticed")
+    BUGS.discard("a removal frees a total from its TTL")
+
+
 def every(length: int) -> None:
     """Runs every sequence of so many actions."""
     begun, count = wall.time(), 0
@@ -299,6 +317,7 @@ def mutations(most: int, show: bool, words: str = "") -> int:
 if __name__ == "__main__":
     arguments = sys.argv[1:]
     check_longer_ttl()
+    check_total_beside_sibling()
     if arguments[:1] == ["--runs"]:
         runs(int(arguments[1]), int(arguments[2]) if len(arguments) > 2 else 0)
     elif arguments[:1] == ["--mutations"]:

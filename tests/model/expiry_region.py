@@ -539,10 +539,18 @@ class Region(Replica):
                            and (t.since < hlc(p.until, 0) or self.holds_anchor(t)) for p in timers)
                    for t in timers)
 
+    def has_total_beside_sibling(self, view: "Region", k: str, time: int) -> bool:
+        """Whether a total whose timers have passed lasts as long as a sibling, and would last longer without them."""
+        totals = [(rid, d, self.live(rid)[d]) for rid in view.rows_of(k, "t") for d in view.live(rid)]
+        return any(max(self.given_by_timers(*total)[0], default=NEVER) <= time and self.deadline(*total) < own(total[2])
+                   for total in totals)
+
     def removal(self, k: str, time: int) -> Optional[Parts]:
         """An ordinary delete of what has expired, of timers that apply to nothing, and of journal records."""
         view, expired = self.at(k, time), self.expired(k, time)
         if view.holds(k) and self.relies_on_expired(view, k, time) and not bug("a removal ends the longer TTL"):
+            return None
+        if self.has_total_beside_sibling(view, k, time) and not bug("a removal frees a total from its TTL"):
             return None
         if view.holds(k) and not bug("removal deletes the key whole"):
             parts = self.partial_removal(view, k, time)
