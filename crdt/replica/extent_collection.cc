@@ -36,7 +36,8 @@ class LayerCollection {
     const auto head =
         std::ranges::find_if(shown, [&mark](const Live& l) { return names_layer(l, mark.layer); });
     if (head != shown.end() && has_root) {
-      // Such an extension would also unite two lives of the key, which must not both have been folded.
+      // An extension of an expired head's TTL would unite two lives of the key, which must not both have been
+      // folded.
       if (const ExtentString string(key_, *head); !string.overlay().empty())
         return allowed_.folds && !allowed_.is_disk_full && expired_.empty() && !awaits_delete(string) &&
                fold(*head, string);

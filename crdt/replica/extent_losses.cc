@@ -111,7 +111,7 @@ void confirm_length(const KeyState& key, const ExtentBase& string, Delta& delta)
   }
 }
 
-// Returns false if the visitor has done so.
+// Returns false if the visitor has returned false.
 bool visit_lost_ranges(const Overlay& overlay, uint64_t from, uint64_t to, const PatchVisitor& visit) {
   return !overlay.may_lose_ranges() || overlay.visit_ranges_between(from, to, [&](Patch&& patch) {
     return overlay.fate(patch) != Fate::lost || visit(std::move(patch));
@@ -383,7 +383,8 @@ ExtentLosses::ExtentLosses(const KeyState& key) : key_(key) {
   for (const Live& head : expired_heads(key))
     std::erase_if(orphans_,
                   [&](uint64_t layer) { return names_layer(head, layer) && is_rooted(key, layer); });
-  // Each change brings a head, and marks its patches. A layer without either has only what was replaced.
+  // Each change brings a head, and marks its patches. A layer without a head or a mark has only replaced
+  // rows.
   for (const LayerMark& mark : marks_of(key))
     if (mark.state != LayerMark::State::patched &&
         std::ranges::count(key.rootless_layers(), mark.layer) == 0 &&
@@ -391,7 +392,7 @@ ExtentLosses::ExtentLosses(const KeyState& key) : key_(key) {
       std::erase(orphans_, mark.layer);
 }
 
-// Unless the caller wants all, the search ends with the first lost row.
+// Unless the caller wants all losses, the search ends with the first lost row.
 std::vector<ExtentLoss> ExtentLosses::of_orphan(uint64_t layer, bool wants_all) const {
   const DotSet deleted = deleted_in_layer(key_, layer);
   const bool has_bits =

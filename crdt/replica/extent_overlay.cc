@@ -152,7 +152,7 @@ void Overlay::decide_forks(uint64_t base_tail) {
   }
 }
 
-// A range that displaces an append takes all appends of the run along that the range has not seen.
+// A range that displaces an append also displaces the appends of that run which the range has not seen.
 void Overlay::yield_to_ranges(Run& run) {
   const auto yield = [&](Patch&& range) {
     const auto stays = [&range](Patch&& append) { return !displaces(range, append); };

@@ -156,7 +156,8 @@ KeyState with_expanded_heads(const KeyState& key, uint64_t bytes_max) {
   return expanded;
 }
 
-// Programs before format 16 set no flag, but their writes of bytes leave a head without a reach.
+// Programs before format 16 do not set kHasWideWrites, but their writes of bytes leave a head without a
+// reach.
 bool shows_bitmap(const KeyState& key) {
   const Live* winner = winning_head(key.string());
   if (winner == nullptr || family_of(*winner) != family_of_value({})) return false;
@@ -168,9 +169,15 @@ bool shows_bitmap(const KeyState& key) {
   });
 }
 
+bool may_show_gaps(const Replica& replica) {
+  return replica.origin().regions > 1 && !replica.origin().has_patches;
+}
+
 // A tail's row retains a context while an earlier tail is in flight. The string then ends at its first gap,
-// unless a later write has raised its reach.
+// unless a later write has raised its reach. The error is not Errc::unavailable, because a router would
+// repeat the request until its timeout, and then report a missing coordinator.
 Status check_appends_arrived(const KeyState& key) {
+  if (!may_show_gaps(key.replica())) return ok();
   const std::optional<ExtentString> string = ExtentString::shown_by(key);
   if (!string) return ok();
   const auto may_arrive = [&key](const DotSet::Entry& one) {
@@ -181,9 +188,9 @@ Status check_appends_arrived(const KeyState& key) {
     if (std::ranges::any_of(missing.entries(), may_arrive) &&
         key.stored(extent_row(layer, kReachSlot)).find(root_of_layer(key, layer).value_or(Live()).dot) ==
             nullptr)
-      return {Errc::unavailable,
-              "an earlier change of a string is still on its way from another region; try again soon, or "
-              "finish the upgrade if that region has lost the change"};
+      return {Errc::busy,
+              "an earlier append to a string is still on its way from another region; try again soon. If "
+              "that region has lost the append, SET or DEL the key, or finish the upgrade of all nodes"};
   }
   return ok();
 }

@@ -58,13 +58,15 @@ class ExtentString {
 // ExtentLosses.
 KeyState with_expanded_heads(const KeyState& key, uint64_t bytes_max = kValueBytesMax);
 
+// Returns whether the replica's origin has several regions that change extents directly, as before format 16.
+bool may_show_gaps(const Replica& replica);
+// Errc::busy: the string may have zeros in place of appended bytes that are still in flight.
+Status check_appends_arrived(const KeyState& key);
+
 // -- Dumps and the change feed
 
 // Returns whether the key shows a string in extents that began as zeros, and was changed only bit by bit.
 bool shows_bitmap(const KeyState& key);
-// Returns an error if the string may have zeros in place of appended bytes that are still in flight. This
-// concerns only regions that change extents directly.
-Status check_appends_arrived(const KeyState& key);
 // Returns whether the key shows a string in extents that one value can hold.
 bool fits_one_value(const KeyState& key);
 // Returns the key's type, or Type::extents for a string in extents that is not small.

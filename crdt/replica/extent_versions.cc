@@ -36,7 +36,7 @@ void RangeVersions::note_overwritten(const Patch& patch) {
 }
 
 // If a version has a rival with another range, it stays, because its removal could change which writes count.
-// So do its winners.
+// The writes that have won against that version stay, too.
 void RangeVersions::replace(std::vector<Patch> earlier, Patch& write) {
   sort_by_write(earlier);
   std::vector<const Patch*> contested;

@@ -15,7 +15,7 @@
 namespace atolldb::crdt {
 namespace {
 
-// The result is odd. Drafts use their provisional dots again, but not their timestamps.
+// The result is odd. It depends on the timestamp, because drafts use their provisional dots again.
 uint64_t number_of_write(const Dot& dot, Hlc hlc) {
   return hash_of(to_string(dot), std::to_string(hlc.value)).low | kFirstLayer | 1;
 }
@@ -51,8 +51,8 @@ Live stub_of(const Live& whole, uint64_t family) {
           .value = head_value(family, 0, {kNoLayer}, true)};
 }
 
-// Journals the large and sparse losers without their zeros, and returns the key without them and the `kept`
-// ones.
+// Journals the large and sparse losers without their zeros, and returns the key without those losers and
+// without the siblings in `kept`.
 KeyState without_sparse_losers(const KeyState& key, const DotSet& kept, Delta& delta) {
   constexpr size_t kSparseFromBytes = 64U << 10, kSparseRatio = 4;
   KeyState rest = key;

@@ -177,6 +177,7 @@ void Replica::copy_for_reading(const Replica& base) {
   copy_for_key(base, partition_begin(partition_));
   sweeps_ = base.sweeps_;
   retired_ = base.retired_;
+  origin_ = base.origin_;
   ensure(counts_.restore(*this, base.counts_.encode()).has_value(), "counts can be copied");
 }
 

@@ -60,8 +60,8 @@ Status add_saved_bits(const Piece& piece, ExtentWriter& string) {
   return ok();
 }
 
-// The bits go to every layer that has their extents. If a delete races with them, the marks have them
-// collected.
+// The bits go to every layer that has their extents. If a delete races with this update, the marks make sure
+// that the bits are collected.
 void mark_other_layers(const KeyState& key, const ExtentString& string, Delta& delta) {
   if (!key.replica().origin().has_patches) return;
   for (const uint64_t layer : string.base().layers())

@@ -6,6 +6,7 @@
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/held_partitions.h"
+#include "region/core/replica/origin.h"
 #include "region/core/upkeep.h"
 #include "region/services/feed/changes.h"
 #include "tests/region/coordinator_rig.h"
@@ -24,7 +25,8 @@ namespace {
 constexpr uint64_t kBeginMs = 1'000'000;
 
 struct Site : testing::CoordinatorRig {
-  explicit Site(uint32_t number = 1, uint64_t bytes_max = 1U << 20) {
+  explicit Site(uint32_t number = 1, uint64_t bytes_max = 1U << 20, uint32_t regions = 1)
+      : CoordinatorRig(regions) {
     node.own.joining = false;
     node.own.random = number;
     node.compatibility.required = node.compatibility.lowest_up = region::kForms;
@@ -304,6 +306,26 @@ TEST_CASE("feed: a request is wrong, it is refused by name") {
   CHECK_THAT(site.ask({.cursor = cursor}).message, Catch::Contains("another cluster"));
   site.set_hours(0);
   CHECK(site.ask({}).message == region::kFeedIsOff);
+}
+
+TEST_CASE("feed: an append is overtaken before format 16, pages and reads wait until the upgrade ends") {
+  Site writer(1, 1U << 20, 3), site(2, 1U << 20, 3);
+  writer.node.compatibility.required = site.node.compatibility.required = 15;
+  writer.own().data().set_origin(region::origin_of(writer.node));
+  site.merge(writer.write({.op = Op::append, .key = Key("s"), .value = Bytes(5000, '.')}));
+  const Follower follower(site);
+  writer.write({.op = Op::append, .key = Key("s"), .value = "overtaken"});
+  site.merge(writer.write({.op = Op::setrange, .key = Key("s"), .value = "!", .amount = 9000}));
+  const auto read = [&site](Op op) {
+    return region::execute_read(site.node, site.own(), {.op = op, .key = Key("s")});
+  };
+  for (const region::Response& refused : {read(Op::get), read(Op::pieces), site.ask(follower.query)}) {
+    CHECK(refused.code == Errc::busy);
+    CHECK_THAT(refused.message, Catch::Contains("SET or DEL the key, or finish the upgrade"));
+  }
+  site.node.compatibility.required = region::kForms;
+  CHECK(read(Op::get).value.size() == 9001);
+  CHECK(site.ask(follower.query).message.empty());
 }
 
 TEST_CASE("feed: entries are trimmed, the disk gets its space back and only a late reader resets") {

@@ -551,15 +551,32 @@ class ExtentHistory : ExtentRegions {
   void direct_padding_is_noticed() {
     for (uint16_t i = 0; i < 3; ++i)
       sites_[i].data.set_origin({.region = RegionId{i}, .regions = 3, .has_extents = true});
-    const auto is_complete = [this] {
-      return crdt::check_appends_arrived({sites_[2].data, "k", crdt::KeyState::to_describe}).has_value();
-    };
     overtaking({of(Op::append, base_)}, of(Op::append, base_), of(Op::append, "!"));
-    expect(value(2) == base_ && is_complete(), "a string that ends at its gap cannot be saved");
+    expect(value(2) == base_, "a string that ends at its gap cannot be read");
     overtaking({}, of(Op::append, base_), range(15'010, "!"));
-    expect(value(2).at(12'000) == '\0' && !is_complete(), "zeros can be saved in place of an APPEND");
+    Request part = of(Op::getrange);
+    part.args = {"12000", "12001"};
+    for (const Request& request :
+         {of(Op::get), part, of(Op::bitcount), of(Op::bitpos), bit_request("k", 96'002, {}), of(Op::siblings),
+          of(Op::pieces), of(Op::getdel), of(Op::getex), of(Op::add, {}, 1), bit(96'002),
+          range(12'000, "?")}) {
+      region::KeyDraft draft(
+          sites_[2].data, "k",
+          {.first_dot = sites_[2].next, .stamp = tick(), .origin = sites_[2].data.origin()});
+      expect(draft.perform(request).code == Errc::busy,
+             info_of(request.op).name + std::string(" uses zeros in place of an APPEND"));
+    }
+    expect(read(of(Op::getrange), 2).number == 15'011, "the length waits for an APPEND");
     deliver_all();
-    expect(is_complete(), "a complete string cannot be saved");
+    expect(value(2) == base_ + base_ + "!" + base_ + Bytes(9, '\0') + "!",
+           "a complete string cannot be read");
+    for (const Request& write : {of(Op::set, "new"), of(Op::del)}) {
+      overtaking({of(Op::del), of(Op::append, base_)}, of(Op::append, "late"), range(9000, "!"));
+      run(2, {write});
+      run(2, {range(9000, "?")});
+      expect(value(2) == write.value + Bytes(9000 - write.value.size(), '\0') + "?",
+             "a string with a gap cannot be replaced");
+    }
   }
   void one_region_writes_in_place() {
     sites_[0].data.set_origin({.has_extents = true});

@@ -25,6 +25,7 @@ bool has_totals_to_fold(const KeyState& key, const DotSet& stable_floors) {
 // again.
 Result<Mutation> add_to_extents(const KeyState& key, const ExtentString& string, const Amount& amount,
                                 const Dot& dot, Hlc hlc) {
+  if (Status arrived = check_appends_arrived(key); !arrived) return arrived.error();
   Live value = sibling(
       dot, hlc, string.length() <= 2 * kWholeStringBytesMax ? string.bytes(0, string.length()) : Bytes());
   Register shown;

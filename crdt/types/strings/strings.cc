@@ -25,8 +25,8 @@ std::optional<BytesView> read_unexpired(const Replica& replica, BytesView row, u
   return lone->value;
 }
 
-Status check_readable(const ExtentString& string) {
-  if (string.length() <= kValueBytesMax) return ok();
+Status check_readable(const KeyState& key, const ExtentString& string) {
+  if (string.length() <= kValueBytesMax) return check_appends_arrived(key);
   return {Errc::too_large, "the string has " + std::to_string(string.length()) +
                                " bytes, and a command reads at most " + std::to_string(kValueBytesMax) +
                                " bytes of a string at once: GETRANGE reads it in parts"};
@@ -105,7 +105,7 @@ Result<Bytes> take_value(KeyState& key) {
   std::vector<Live>& live = key.string().live;  // The value may be large, so it is moved instead of copied.
   if (!shown.winner->is_head()) return std::move(live[static_cast<size_t>(shown.winner - live.data())].value);
   const ExtentString string(key, *shown.winner);
-  if (Status fits = check_readable(string); !fits) return fits.error();
+  if (Status fits = check_readable(key, string); !fits) return fits.error();
   return string.bytes(0, string.length());
 }
 
@@ -114,7 +114,8 @@ bool needs_extents(BytesView value, uint64_t end) {
 }
 
 Status open_in_extents(const KeyState& key, ExtentWriter& writer) {
-  if (winning_head(key.string()) != nullptr) return ok();
+  // A change would copy the zeros of a gap into its extent, which would then beat the missing append.
+  if (winning_head(key.string()) != nullptr) return check_appends_arrived(key);
   KeyState copy = key;
   Result<Bytes> value = take_value(copy);
   if (!value) return value.error();
@@ -150,7 +151,7 @@ Result<Siblings> siblings(Replica& replica, KeyView name) {
   KeyState key(replica, name, KeyState::to_read);
   if (key.is_other_than(Type::string)) return wrong_type();
   if (const std::optional<ExtentString> string = ExtentString::shown_by(key))
-    if (Status fits = check_readable(*string); !fits) return fits.error();
+    if (Status fits = check_readable(key, *string); !fits) return fits.error();
   std::vector<Dot> heads;
   for (const Live& l : key.string().live)
     if (l.is_head()) heads.push_back(l.dot);

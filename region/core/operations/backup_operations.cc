@@ -89,6 +89,11 @@ size_t dump_page_factor(const NodeState& node, const DumpQuery& query) {
   return is_larger ? kStretchedFactor : 1;
 }
 
+Status check_string_arrived(const crdt::Replica& data, KeyView key) {
+  return crdt::may_show_gaps(data) ? crdt::check_appends_arrived({data, key, crdt::KeyState::to_describe})
+                                   : ok();
+}
+
 // Reads one page of a dump. A key with one row is decoded during the walk; other keys are looked up.
 class DumpWalk {
  public:
@@ -218,10 +223,8 @@ class DumpWalk {
 
   // Rule 84. Missing bytes never reach a snapshot, so the reader begins again once the partition has them.
   Status check_arrived(KeyView key) const {
-    if (origin_.has_patches || origin_.regions == 1) return ok();
-    Status arrived = crdt::check_appends_arrived({data_, key, crdt::KeyState::to_describe});
-    if (!arrived && frozen_ != nullptr &&
-        crdt::check_appends_arrived({partition_.data(), key, crdt::KeyState::to_describe}))
+    Status arrived = check_string_arrived(data_, key);
+    if (!arrived && frozen_ != nullptr && check_string_arrived(partition_.data(), key))
       return {Errc::not_found, "the dump's snapshot lacks a change: read the partition again"};
     return arrived;
   }
@@ -301,7 +304,6 @@ class DumpWalk {
   const crdt::DumpForm form_ = gets_exact_form(node_, reader_) ? crdt::DumpForm::exact
                                : reads_extents(reader_)        ? crdt::DumpForm::all
                                                                : crdt::DumpForm::whole_strings;
-  const crdt::Origin origin_ = origin_of(node_);
   const DumpQuery& query_;
   const size_t factor_, work_max_;
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
@@ -387,6 +389,8 @@ Status check_is_not_merging(const Partition& partition) {
 
 namespace {
 Response page_of_pieces(const crdt::Replica& data, const Request& request) {
+  if (Status checked = crdt::check_key(request.key); !checked) return rejected(checked.error());
+  if (Status arrived = check_string_arrived(data, request.key); !arrived) return rejected(arrived.error());
   auto dumped = crdt::dump_key(data, request.key, request.args.empty() ? BytesView() : request.args.front(),
                                crdt::DumpForm::without_losses);
   if (!dumped) return rejected(dumped.error());

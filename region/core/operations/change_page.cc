@@ -18,7 +18,6 @@
 #include "region/core/operations/piece_times.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/change_entries.h"
-#include "region/core/replica/origin.h"
 #include "region/core/replica/partial_expiry.h"
 #include "region/core/replica/partition.h"
 #include "region/request/request_own_keys.h"
@@ -75,8 +74,7 @@ class ChangeWalk {
         cursor_(cursor),
         page_(page),
         sends_extents_(reads_extents(reader)),
-        is_exact_(gets_exact_form(node, reader)),
-        origin_(origin_of(node)) {}
+        is_exact_(gets_exact_form(node, reader)) {}
 
   ResetCause read() {
     const bool minds_gaps = !canary("feed_skips_gaps");
@@ -426,7 +424,7 @@ class ChangeWalk {
         Change{.kind = kind, .piece = {.key = Key(key), .hash = data_.place_of(key).hash}});
   }
   Change& begin_change(Change::Kind kind, const crdt::KeyState& key) {
-    if (!origin_.has_patches && origin_.regions > 1 && arrived_) arrived_ = crdt::check_appends_arrived(key);
+    if (arrived_) arrived_ = crdt::check_appends_arrived(key);
     Change& change = begin_change(kind, key.name());
     change.piece.kind = static_cast<crdt::Piece::Kind>(form_of(key));
     change.piece.until_ms = crdt::to_piece_time(is_exact_ ? crdt::deadline_to_save(key) : key.deadline());
@@ -453,7 +451,6 @@ class ChangeWalk {
   FeedCursor& cursor_;
   ChangePage& page_;
   const bool sends_extents_, is_exact_;
-  const crdt::Origin origin_;
   Status arrived_ = ok();
   size_t work_ = 0, bytes_ = 0;
   std::unordered_map<Bytes, Reported> reported_;  // The keys of this map are the prefixes of row keys.

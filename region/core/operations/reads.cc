@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/replies.h"
+#include "region/core/replica/origin.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/dispatch.h"
@@ -58,6 +59,7 @@ Response read_value(crdt::Replica& data, const Request& request) {
 
 Response execute_read(const NodeState& node, Partition& partition, const Request& request, Bytes* memory) {
   if (partition.awaits_merge(request)) partition.finish_merge();
+  set_origin_for_read(node, partition.data());
   if (partition.data().dated() || has_trait(request.op, op_table::kReadsTime)) partition.tell_time();
   if (!canary("cache_ignores_reads")) partition.note_use(request.key);
   if (canary("expired_shown")) partition.data().set_time(0);

@@ -24,4 +24,9 @@ inline crdt::Origin origin_of(const NodeState& node) {
       .has_patches = node.has_other_regions() && node.compatibility.allows(Feature::string_patches)};
 }
 
+// Reads depend on the origin only until strings have patches (crdt::may_show_gaps).
+inline void set_origin_for_read(const NodeState& node, crdt::Replica& data) {
+  if (!data.origin().has_patches && node.has_other_regions()) data.set_origin(origin_of(node));
+}
+
 }  // namespace atolldb::region

@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/operations/reads.h"
+#include "region/core/replica/origin.h"
 #include "region/core/routing/read_points.h"
 #include "region/core/state/preload.h"
 #include "region/request/request_own_keys.h"
@@ -258,6 +259,7 @@ Response ReadBarriers::read_at_point(const KeyPlace& place, KeyView key, const R
     is_readable = false;
   }
   crdt::Replica& data = partition.data();
+  set_origin_for_read(node_, data);
   if (is_readable)
     data.set_time(canary("barrier_uses_own_time") ? partition.stamp().wall_ms() : slot.time_ms);
   Response response = is_readable ? read_rows(data) : declined();

@@ -150,6 +150,7 @@ Response KeyDraft::perform(const Request& request, GrantList* grants, size_t rem
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
   if (reads_key(request.op)) {
     crdt::Replica& shown = data();
+    shown.set_origin(setting_.origin);
     const size_t row_bytes_before = row_bytes_;
     Response response = read_value(shown, request);
     // The rows of a sparse string are much smaller than its value.
