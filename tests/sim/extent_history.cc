@@ -566,7 +566,8 @@ class ExtentHistory : ExtentRegions {
       expect(draft.perform(request).code == Errc::busy,
              info_of(request.op).name + std::string(" uses zeros in place of an APPEND"));
     }
-    expect(read(of(Op::getrange), 2).number == 15'011, "the length waits for an APPEND");
+    part.args = {"1", "0"};
+    expect(read(part, 2).number == 15'011, "the length waits for an APPEND");
     deliver_all();
     expect(value(2) == base_ + base_ + "!" + base_ + Bytes(9, '\0') + "!",
            "a complete string cannot be read");

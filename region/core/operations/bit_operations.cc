@@ -227,10 +227,6 @@ Response read_range(const ReadString& string, const Request& request) {
           .number = static_cast<int64_t>(string.length())};
 }
 
-bool reads_only_length(const Request& request) {
-  return request.op == Op::getrange && request.args.empty() && !arg::InExtents::of(request);
-}
-
 Response read_bits(const ReadString& string, const Request& request) {
   if (request.op == Op::getrange) return read_range(string, request);
   return request.op == Op::bitfield_read ? read_bit_fields(string, request) : scan_bits(string, request);
@@ -328,8 +324,13 @@ Response read_string_bytes(crdt::Replica& data, const Request& request) {
   if (const std::optional<crdt::ValueSpan> span = key.omitted())
     return read_omitted(data, key, *span, request);
   if (const auto extents = crdt::ExtentString::shown_by(key)) {
-    const Status arrived = reads_only_length(request) ? ok() : crdt::check_appends_arrived(key);
-    return arrived ? read_bits({{}, true, &*extents}, request) : rejected(arrived.error());
+    Response response = read_bits({{}, true, &*extents}, request);
+    // STRLEN reads an empty range. The length is right even while an append is missing.
+    const bool has_only_length =
+        request.op == Op::getrange && response.value.empty() && response.values.empty();
+    if (const Status arrived = has_only_length ? ok() : crdt::check_appends_arrived(key); !arrived)
+      return rejected(arrived.error());
+    return response;
   }
   auto string = buffer_of(key, request);
   return string ? string->perform(request) : rejected(string.error());
