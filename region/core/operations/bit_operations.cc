@@ -323,8 +323,15 @@ Response read_string_bytes(crdt::Replica& data, const Request& request) {
   crdt::KeyState key(data, request.key, crdt::KeyState::to_describe);
   if (const std::optional<crdt::ValueSpan> span = key.omitted())
     return read_omitted(data, key, *span, request);
-  if (const auto extents = crdt::ExtentString::shown_by(key))
-    return read_bits({{}, true, &*extents}, request);
+  if (const auto extents = crdt::ExtentString::shown_by(key)) {
+    Response response = read_bits({{}, true, &*extents}, request);
+    // STRLEN reads an empty range. The length is right even while an append is missing.
+    const bool has_only_length =
+        request.op == Op::getrange && response.value.empty() && response.values.empty();
+    if (const Status arrived = has_only_length ? ok() : crdt::check_appends_arrived(key); !arrived)
+      return rejected(arrived.error());
+    return response;
+  }
   auto string = buffer_of(key, request);
   return string ? string->perform(request) : rejected(string.error());
 }
