@@ -340,7 +340,7 @@ void EventLoop::hand_over(Now now, Queue& queue) {
 
 void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
   accepted.request.correlation = http::Meter::mark(accepted.request.op, now.monotonic);
-  if (!accepted.request.token.empty()) {
+  if (!accepted.request.token.empty() && !RespServer::is_own(accepted.client)) {
     auto seen = parts_.tokens.open(std::exchange(accepted.request.token, {}));
     if (!seen) return refuse(accepted.client, accepted.request.correlation, seen.error(), now.monotonic);
     accepted.request.seen = std::move(*seen);

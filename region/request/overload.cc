@@ -25,13 +25,15 @@ void OverloadWatch::note_served(Instant now, Duration waited, size_t clients, si
   if (pause > kPeriod || (!is_overloaded_ && (waited < kLateAfter || clients < kClientsMin))) {
     *this = OverloadWatch();
     last_served_ = now;
+    clients_at_start_ = clients;
     return;
   }
   served_ += served;
   elapsed_ = elapsed_ + std::min(pause, kPauseMax);
   if (elapsed_ < kPeriod) return;
+  const bool is_draining = clients + refused_ + served_ / 2 < std::exchange(clients_at_start_, clients);
   // Refusals shorten the queue, so the overload also lasts while a third of the connections are refused.
-  is_overloaded_ = clients >= std::max(kClientsMin, 2 * served_) || 2 * refused_ > served_;
+  is_overloaded_ = (clients >= std::max(kClientsMin, 2 * served_) && !is_draining) || 2 * refused_ > served_;
   is_behind_ = waited >= kLongWait;
   elapsed_ = {};
   served_ = refused_ = 0;

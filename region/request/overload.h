@@ -15,6 +15,16 @@ namespace atolldb::region {
 
 inline constexpr const char* kOverloaded = "this node is overloaded; try again soon";
 
+// The Redis port puts this mark into Request::token if it runs a command for an HTTP or C++ client. That
+// client has a timeout of its own, so the request must not become patient (region/core/state/patience.h).
+inline constexpr BytesView kTimedMark = "t";
+
+// Returns the longest wait after which a request can still be served. The request keeps a quarter of its
+// timeout for its work, since a write that times out has an unknown outcome.
+inline Duration longest_wait(uint32_t timeout_ms) {
+  return Duration::millis(int64_t{timeout_ms != 0 ? timeout_ms : kDeadlineDefaultMs} * 3 / 4);
+}
+
 // Returns false for a request on which other requests may depend, such as the end of a lock, and for the
 // requests of monitoring and maintenance.
 bool may_be_deferred(const Request& request);
@@ -41,29 +51,31 @@ struct DeferredRequest {
 };
 
 // Judges one queue in which connections wait in the order of their arrival. The queue becomes overloaded if
-// it has been late for a whole period, and would need two more periods for the waiting connections. Their
-// requests would then come close to the default timeout. Any smaller load is only slowed down.
+// it has been late for a whole period, keeps getting new requests, and would need two more periods for the
+// waiting connections. Any smaller load, and any single burst, is only slowed down. Most clients do not
+// repeat a refused command, so even an overloaded queue refuses only the requests that it cannot serve in
+// time.
 class OverloadWatch {
  public:
   static constexpr Duration kLongWait = Duration::seconds(1), kPeriod = Duration::seconds(2);
   // Refusals take time from a saturated event loop, so that loop may postpone them until this wait. Their
   // cost is then bounded, because a connection is refused at most once in this time.
-  static constexpr Duration kOverdue = Duration::millis(1500);
+  static constexpr Duration kOverdue = Duration::millis(4250);
   // Fewer clients are only slowed down, however much each of them sends.
   static constexpr size_t kClientsMin = 64;
 
   // Records that `served` connections have had their turn, while `clients` are in the queue.
   void note_served(Instant now, Duration waited, size_t clients, size_t served = 1);
   void note_refused() { ++refused_; }
-  bool refuses(Instant now, Duration waited) const {
-    return is_overloaded_ && waited >= kLongWait && now - last_served_ <= kPeriod;
+  bool refuses(Instant now, Duration waited, uint32_t timeout_ms = kDeadlineDefaultMs) const {
+    return is_overloaded_ && waited >= longest_wait(timeout_ms) && now - last_served_ <= kPeriod;
   }
   // Returns whether the last period has ended with long waits, even if nothing is refused.
   bool is_behind() const { return is_behind_; }
 
  private:
-  Duration elapsed_;  // This member and both counts describe the present period.
-  size_t served_ = 0, refused_ = 0;
+  Duration elapsed_;  // This member and the counts describe the present period.
+  size_t served_ = 0, refused_ = 0, clients_at_start_ = 0;
   Instant last_served_{INT64_MIN / 2};
   bool is_overloaded_ = false, is_behind_ = false;
 };

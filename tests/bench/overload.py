@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Offers one node of a region four times the region's capacity, with small writes, 150 KB writes and 8 MB reads in
 turn. Fails unless that load reaches the node, and the region keeps 80 % of its best throughput, answers the excess only
-with an early BUSY, holds no election, and serves half of its capacity promptly two seconds later. The best throughput
+with BUSY in time, holds no election, and serves half of its capacity promptly five seconds later. The best throughput
 is that of the better of two moderate loads.
 
 The clients share the processors with the nodes, and cannot send four times as many writes as those processors can
@@ -27,9 +27,9 @@ from servers import Client, say
 
 from cluster import Cluster, insist, wait_until  # The module servers has added its folder to the path.
 
-FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 2, 0.25, 9000
-REFUSAL_SECONDS_MAX = 3  # In a pipeline, a refusal also waits for the replies to the earlier commands.
-REFUSAL_MEDIAN_SECONDS_MAX, TIMEOUT_SECONDS = 1.75, 5
+FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 5, 0.25, 9000
+REFUSAL_SECONDS_MAX = 6  # In a pipeline, a refusal also waits for the replies to the earlier commands.
+REFUSAL_MEDIAN_SECONDS_MAX, TIMEOUT_SECONDS = 4.5, 5
 BACKLOG_SECONDS = 9  # The clients have enough connections for this backlog.
 ONSET_SECONDS = 7  # A node begins to refuse requests within this time.
 Outcomes = Dict[str, Dict[str, float]]

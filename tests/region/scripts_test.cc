@@ -158,6 +158,28 @@ TEST_CASE("scripts: many have paused, only the first ones continue and only one 
   CHECK(turns.due({}) == Instant{});
 }
 
+TEST_CASE("scripts: transactions keep the loop busy, further ones take turns beside the scripts",
+          "[region]") {
+  using region::ScriptTurns;
+  ScriptTurns turns;
+  CHECK_FALSE(turns.is_busy());
+  turns.spend(ScriptTurns::kTransactionStepsAtOnce);
+  for (const char* key : {"first", "second"}) {
+    turns.add_new({.key = "script"});
+    turns.add_transaction({.key = key});
+  }
+  for (const char* key : {"first", "second"}) {
+    REQUIRE(turns.is_busy());
+    std::vector<Bytes> served;
+    turns.run({}, [&](const ScriptTurns::Turn& turn) {
+      served.push_back(turn.key.bytes());
+      turns.spend(ScriptTurns::kTransactionStepsAtOnce);
+    });
+    CHECK(served == std::vector<Bytes>{"script", key});
+  }
+  CHECK_FALSE(turns.is_busy());
+}
+
 TEST_CASE("scripts: something happens during a pause, the script stays atomic", "[region]") {
   ScriptWorld world(2, kShortTurns);
   const bool expires = GENERATE(false, true);

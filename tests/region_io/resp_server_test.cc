@@ -126,23 +126,28 @@ TEST_CASE("Redis port: a request is deferred, its connection submits nothing unt
 TEST_CASE("Redis port: many clients wait for their turn, they get BUSY if that lasts, but not for a stall",
           "[region]") {
   constexpr size_t kClients = 2 * OverloadWatch::kClientsMin;
-  Rig rig({}, kClients);
+  Rig rig({}, 2 * kClients);
   rig.frozen = rig.now();
   rig.turn_max = 0;
   std::deque<Client> clients;
-  while (clients.size() < kClients) clients.emplace_back(rig).send("SET a 1\r\n");
-  REQUIRE(rig.eventually([&] { return rig.server->figures().commands == kClients; }));
-  const auto refused_after = [&](Duration time) {  // One client is served first.
+  const auto arrive = [&] {
+    clients.emplace_back(rig).send("SET a 1\r\n");
+    REQUIRE(rig.eventually([&] { return rig.server->figures().commands == clients.size(); }));
+  };
+  while (clients.size() < kClients) arrive();
+  const auto refused_after = [&](Duration time) {  // One client is served first, and a new client arrives.
     rig.later = rig.later + time;
     ClientServer::Accepted served;
     REQUIRE(rig.server->take_request(served));
+    arrive();
     rig.server->flush(rig.now());
     return rig.server->refuse_excess().size();
   };
   CHECK(refused_after(Duration::seconds(10)) == 0);
   for (int i = 0; i < 19; ++i) CHECK(refused_after(Duration::millis(100)) == 0);
   CHECK(refused_after(Duration::millis(100)) == kClients - 21);
-  CHECK(rig.eventually([&] { return clients.back().got().starts_with("-BUSY this node is overloaded"); }));
+  CHECK(rig.eventually(
+      [&] { return clients[kClients - 1].got().starts_with("-BUSY this node is overloaded"); }));
 }
 
 TEST_CASE("Redis port: a request of a long pipeline is deferred, it may not be refused", "[region]") {

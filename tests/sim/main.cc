@@ -11,6 +11,7 @@
 #include "tests/sim/disaster_runs.h"
 #include "tests/sim/failover_runs.h"
 #include "tests/sim/fence_runs.h"
+#include "tests/sim/overload_runs.h"
 #include "tests/sim/report.h"
 #include "tests/sim/shrink.h"
 #include "tests/sim/stage.h"
@@ -113,6 +114,8 @@ int repeat_failover(const Call& call, Seeds seeds) {
     std::tie(names, run_named) = std::pair(&cleanup_runs, &run_cleanup);
   if (call.failover.starts_with("fences: ")) std::tie(names, run_named) = std::pair(&fence_runs, &run_fences);
   if (call.failover.starts_with("clocks: ")) std::tie(names, run_named) = std::pair(&clock_runs, &run_clocks);
+  if (call.failover.starts_with("overload: "))
+    std::tie(names, run_named) = std::pair(&overload_runs, &run_overload);
   if (call.failover.starts_with("disaster: "))
     std::tie(names, run_named) = std::pair(&disaster_runs, &run_disaster);
   const std::string name = run_named == run_failover ? "failover: " + call.failover : call.failover;

@@ -90,18 +90,19 @@ void writes_exceed_capacity(uint64_t seed) {
   }
   expect(std::ranges::count(s.offers, true, &OverloadStage::Offer::is_done) >= 256,
          "the throughput collapses");
-  s.serve_for(Duration::seconds(2));
+  s.serve_for(Duration::seconds(5));
   Instant latest;
   for (const auto& one : s.offers) {
-    expect(one.is_done || one.is_refused, "a write fails, or waits two seconds after the load");
+    expect(one.is_done || one.is_refused, "a write fails, or outlasts its timeout");
     expect(one.is_done || one.deferral != Deferral::wait, "a command is refused halfway");
     expect(one.is_done || s.held(s.x, one.key).empty(), "a refused write has an effect");
-    const bool is_at_onset = one.offered - s.offers.front().offered < Duration::seconds(3);
-    expect(one.is_done || *one.ended - one.offered < Duration::millis(is_at_onset ? 2500 : 1200),
-           "BUSY comes late");
+    expect(one.is_done || *one.ended - one.offered >= region::longest_wait(region::kDeadlineDefaultMs),
+           "a write is refused although it could still be served");
+    expect(one.is_done || *one.ended - one.offered < Duration::seconds(4), "BUSY comes late");
     if (one.begun)
       expect(std::exchange(latest, *one.begun) <= *one.begun, "a write overtakes an earlier write");
   }
+  expect(!s.is_all_done(), "lasting overload causes no refusal");
   expect(s.status(s.y)["overloaded"] == true, "the status hides the overload");
   expect(s.total("elections") == elections, "the load causes an election");
 }
@@ -111,26 +112,81 @@ void writes_saturate_loop(uint64_t seed) {
   OverloadStage s(seed);
   s.world.slow_down(s.y, s.x, 2 * OverloadStage::kLinkBytesASecond);
   for (int i = 0; i < 100; ++i) s.offer(s.next_write());
-  for (int turn = 0; turn < 450; ++turn) {
+  for (int turn = 0; turn < 630; ++turn) {
     for (int i = 0; i < 4 && turn < 330; ++i) s.offer(s.next_write());
     s.serve_for(Duration::millis(1));
     s.world.run_for(Duration::millis(turn < 330 ? 11 : 15));
   }
   for (const auto& one : s.offers) {
-    expect(one.is_done || one.is_refused, "a write fails, or waits two seconds after the load");
-    const bool is_at_onset = one.offered - s.offers.front().offered < Duration::seconds(3);
-    expect(one.is_done || *one.ended - one.offered < Duration::millis(is_at_onset ? 2500 : 1800),
-           "BUSY comes late");
+    expect(one.is_done || one.is_refused, "a write fails, or outlasts its timeout");
+    expect(one.is_done || *one.ended - one.offered < Duration::millis(4600), "BUSY comes late");
   }
 }
 
-// One connection submits nine seconds of work.
+// For six seconds, one connection submits four times as much as the link carries.
 void bulk_load_is_slowed(uint64_t seed) {
   OverloadStage s(seed);
   s.world.slow_down(s.y, s.x, OverloadStage::kLinkBytesASecond);
-  for (int i = 0; i < 600; ++i) s.offer(s.next_write(), region::Deferral::refusable, 1);
-  s.serve_for(Duration::seconds(3));
+  for (int i = 0; i < 1500; ++i) {
+    s.offer(s.next_write(), region::Deferral::refusable, 1);
+    s.serve_for(Duration::millis(3));
+  }
   expect(std::ranges::none_of(s.offers, &OverloadStage::Offer::is_refused), "a bulk load is refused");
+}
+
+// Many connections submit eight seconds of work, and then nothing more.
+void burst_is_served(uint64_t seed) {
+  OverloadStage s(seed);
+  s.world.slow_down(s.y, s.x, OverloadStage::kLinkBytesASecond);
+  for (int i = 0; i < 512; ++i) s.offer(s.next_write());
+  s.serve_for(Duration::seconds(10));
+  expect(s.is_all_done(), "a write of a single burst is refused");
+}
+
+// Sends scripts or transactions that increment one key, and returns their outcomes. Each of them pauses, and
+// therefore needs a commit of its own. Only the requests of Redis clients are patient.
+std::map<region::Outcome, size_t> queue_scripts(ReplicaStage& s, uint32_t machine, size_t count,
+                                                uint32_t timeout_ms, bool are_patient) {
+  const Bytes script = "for i=1,3000 do end return redis.call('INCR',KEYS[1])";
+  const Bytes key = "counter" + std::to_string(s.dice.next());
+  const auto outcomes = std::make_shared<std::map<region::Outcome, size_t>>();
+  const auto left = std::make_shared<size_t>(count);
+  for (size_t i = 0; i < count; ++i) {
+    region::Request request =
+        i % 2 == 0 ? s.request(region::Op::script, key, script)
+                   : s.request(region::Op::transaction, key, "EVAL \"" + script + "\" 1 " + key + "\r\n");
+    request.deadline_ms = timeout_ms;
+    request.by_user = true;
+    const auto note = [outcomes, left](const region::Response* response) {
+      ++(*outcomes)[response != nullptr ? response->outcome : region::Outcome::unknown];
+      --*left;
+    };
+    s.world.request(machine, std::move(request), note, are_patient ? std::to_string(1'000'000 + i) : Bytes());
+  }
+  expect(s.wait([&] { return *left == 0; }), "a script gets no reply");
+  expect((*outcomes)[region::Outcome::unknown] == 0, "overload ends a write as UNKNOWN");
+  expect(s.get(s.x, key) == std::to_string((*outcomes)[region::Outcome::done]),
+         "a refused script has an effect");
+  return *outcomes;
+}
+
+// The scripts need longer than their timeout, both at the coordinator's own port and after forwarding.
+void scripts_exceed_capacity(uint64_t seed) {
+  using region::Outcome;
+  WorldOptions options = ReplicaStage::options(seed);
+  options.clears.at_once_max = 1;
+  ReplicaStage s(options);
+  for (const uint32_t machine : {s.x, s.y, s.z}) s.world.set_sync_time(machine, Duration::millis(120));
+  for (const uint32_t machine : {s.x, s.y}) {
+    expect(queue_scripts(s, machine, 100, region::kDeadlineDefaultMs, true)[Outcome::rejected] == 0,
+           "a script of a Redis client is refused while its queue moves");
+    auto timed = queue_scripts(s, machine, 100, region::kDeadlineDefaultMs, false);
+    expect(timed[Outcome::done] >= 10 && timed[Outcome::rejected] > 0,
+           "scripts outlast their clients' timeouts");
+    // The last script that begins has too little time left for its commit.
+    for (const uint32_t timeout_ms : {400U, 440U, 480U}) queue_scripts(s, machine, 6, timeout_ms, true);
+  }
+  expect(s.status(s.x)["overloaded"] == true, "the status hides the long waits");
 }
 
 // Many connections keep two seconds of work waiting.
@@ -239,6 +295,8 @@ const std::map<std::string_view, void (*)(uint64_t)>& all_overload_runs() {
       {"overload: writes", writes_exceed_capacity},
       {"overload: busy loop", writes_saturate_loop},
       {"overload: bulk load", bulk_load_is_slowed},
+      {"overload: burst", burst_is_served},
+      {"overload: scripts", scripts_exceed_capacity},
       {"overload: failover", writes_meet_failover},
       {"overload: stuck writes", stuck_writes_fill_window},
       {"overload: large reads", large_reads_take_turns},

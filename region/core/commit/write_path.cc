@@ -25,6 +25,7 @@
 #include "region/core/replica/late_increments.h"
 #include "region/core/replica/origin.h"
 #include "region/core/state/cut_off.h"
+#include "region/core/state/patience.h"
 #include "region/core/state/value_share.h"
 
 namespace atolldb::region {
@@ -378,6 +379,14 @@ void WritePath::report_grants(const Dot& update, GrantList& grants) {
 
 PendingAnswer WritePath::answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                                    Response&& response) const {
+  // A patient write that has spent much of its timeout in queues gets that time again for its commit (rule
+  // 77).
+  if (const Duration waited = term_.now() - to.trace.arrived;
+      is_patient(request) && waited * 4 > deadline - term_.now() && !canary("late_write_gets_no_time")) {
+    const Duration usual = Duration::millis(kDeadlineDefaultMs);
+    deadline = std::max(deadline, std::min(deadline + waited, term_.now() + usual));
+    if (to.token != 0) term_.work.out.send(to.via, ForwardReply{to.token, {}});
+  }
   PendingAnswer answer = answers_.make(request, to, deadline, std::move(response));
   answer.write = true;
   if (write_quorum(request) > term_.quorum.members().w()) answer.copies = write_quorum(request);

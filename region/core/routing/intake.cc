@@ -9,13 +9,12 @@
 namespace atolldb::region {
 
 namespace {
-// A request keeps a quarter of its timeout for its work, since a write that times out has an unknown outcome.
 Duration longest_deferral(const DeferredRequest& deferred) {
   constexpr Duration kDeferredAtMost = Duration::seconds(30);
   if (deferred.deferral != Deferral::timed) return kDeferredAtMost;
   const bool is_repeated_soon = deferred.connection != 0 && is_read(deferred.request.op);
   return std::min(is_repeated_soon ? LargeAnswers::kAwaitedAtMost : kDeferredAtMost,
-                  Duration::millis(int64_t{deferred.request.deadline_ms} * 3 / 4));
+                  longest_wait(deferred.request.deadline_ms));
 }
 }  // namespace
 
@@ -133,7 +132,7 @@ void Intake::note_served(Instant now, const Waiter& waiter) {
   Backlog& backlog = backlog_of(waiter.kind);
   backlog.watch.note_served(now, now - oldest,
                             canary("bulk_load_is_overload") ? work_.load.deferred : backlog.clients,
-                            waiter.continues_turn || canary("any_backlog_is_overload") ? 0 : 1);
+                            waiter.continues_turn ? 0 : 1);
   if (backlog.watch.is_behind()) work_.counted.last_overload = now;
 }
 
@@ -177,8 +176,12 @@ void Intake::tick() {
         continue;
       const Duration waited = now - waiter->first;
       OverloadWatch& watch = backlog_of(waiter->second.kind).watch;
+      const uint32_t timeout_ms = waiter->second.deferred.request.deadline_ms;
       const bool is_excess =
-          watch.refuses(now, waited) || (canary("stall_is_overload") && waited >= OverloadWatch::kLongWait);
+          watch.refuses(now, canary("refusal_comes_early") ? waited * 4 : waited, timeout_ms) ||
+          (canary("stall_is_overload") && waited >= OverloadWatch::kLongWait) ||
+          (canary("any_backlog_is_overload") && watch.is_behind()) ||
+          (canary("burst_is_overload") && watch.is_behind() && waited >= longest_wait(timeout_ms));
       if (is_excess) watch.note_refused();
       if (is_excess || now > waiter->second.until) dequeue(queue, waiter, true);
     }

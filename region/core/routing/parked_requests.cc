@@ -4,6 +4,7 @@
 #include <set>
 
 #include "region/core/state/cut_off.h"
+#include "region/core/state/patience.h"
 #include "region/request/refusals.h"
 
 namespace atolldb::region {
@@ -152,7 +153,9 @@ void ParkedRequests::expire() {
       for (auto& [turn, job] : of->second) job.deadline = shortened(job.deadline, node_.now.monotonic);
     size_ -= std::erase_if(of->second, [&](const auto& parked) {
       const Job& job = parked.second;
-      const Instant until = why == Placed::answers ? std::min(job.refuse_at, job.deadline) : job.deadline;
+      Instant until = why == Placed::answers ? std::min(job.refuse_at, job.deadline) : job.deadline;
+      if (why != Placed::nobody && !job.unsure)
+        until = std::min(until, latest_start(job.request, job.to, job.deadline, node_.peers.distance()));
       if (node_.now.monotonic < until) return false;
       reject_late(job, why);
       forget_waiting(work_, job);

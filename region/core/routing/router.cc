@@ -144,7 +144,7 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
     if (!is_first_of_line) barriers_.forward_line(job.to.line);
   }
   // A Redis client names no timeout, so the coordinator may extend the timeout (patience.h).
-  if (job.request.by_user && is_ordered(job)) mark_as_patient(job.request);
+  if (job.request.by_user && is_ordered(job) && job.request.token != kTimedMark) mark_as_patient(job.request);
   // Only the coordinator can tell whether this region has everything that the session has seen.
   if (job.request.local && !job.request.seen.empty() && job.request.on_behind != OnBehind::stale)
     job.request.local = false;

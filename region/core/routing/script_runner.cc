@@ -19,9 +19,9 @@ void ScriptRunner::add_alone(const ReplyTo& to, Request&& script) {
 
 bool ScriptRunner::run() {
   const Instant now = node_.now.monotonic;
-  if (work_.scripts.due(now) > now) return false;
+  const bool is_any_due = work_.scripts.due(now) <= now;
   work_.scripts.run(now, [this](const ScriptTurns::Turn& turn) { take_turn(turn); });
-  return true;
+  return is_any_due;
 }
 
 void ScriptRunner::take_turn(const ScriptTurns::Turn& turn) {

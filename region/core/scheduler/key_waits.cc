@@ -427,8 +427,27 @@ void KeyWaits::ask_for_turn(const Request& first) {
   if (!in_turn_.insert(first.key).second) return;
   if (runs_script(first.op))
     work_.scripts.add_new({partition_.id, first.key});
+  else if (first.forwarded && is_transaction(first.op) && work_.scripts.is_busy() && may_be_deferred(first))
+    work_.scripts.add_transaction({partition_.id, first.key});
   else
     due_.push_back(first.key);
+}
+
+// Returns whether the queue of this request waits only because the node or the key is busy (rule 77).
+bool KeyWaits::is_moving(const Waiter& first) const {
+  return in_turn_.contains(first.request.key) ||
+         node_.now.monotonic - first.moved_up < OverloadWatch::kLongWait + node_.peers.distance() * 3;
+}
+
+// Extends the timeout of a patient request, and returns the time at which the request has to give up.
+Instant KeyWaits::renew_in_moving_queue(Waiter& waiter) {
+  const Duration waited = node_.now.monotonic - waiter.to.trace.arrived;
+  if (waited >= OverloadWatch::kLongWait && !canary("queued_script_times_out"))
+    extend_deadline(node_, work_, waiter);
+  if (waited >= longest_wait(kDeadlineDefaultMs) && work_.load.waiting >= OverloadWatch::kClientsMin)
+    work_.counted.last_overload = node_.now.monotonic;
+  if (waiter.is_partly_done() || canary("write_begins_too_late")) return waiter.deadline;
+  return latest_start(waiter.request, waiter.to, waiter.deadline, node_.peers.distance());
 }
 
 std::optional<Key> KeyWaits::take_due() {
@@ -468,6 +487,7 @@ KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
     move_ahead(at->second, [this](const Waiter& waiter) {
       return !is_yielding(waiter.request) || locks_.passes_hold(waiter.request);
     });
+  if (!at->second.empty()) at->second.front().moved_up = node_.now.monotonic;
   if (at->second.empty()) waiting_.erase(at);
   forget(first);
   return first;

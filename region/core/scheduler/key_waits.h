@@ -72,6 +72,7 @@ class KeyWaits {
     bool has_lacked_memory = false;  // This stays set if the request loses its place in the DraftLine.
     std::shared_ptr<RemovalState> removal = nullptr;
     std::shared_ptr<DraftLine::Place> awaited_memory = nullptr;
+    Instant moved_up{INT64_MIN / 2};  // The request before this one has left the queue at this time.
 
     bool is_partly_done() const { return removal && removal->latest_update; }
     KeyLocks::Asker asker() const { return {request, ticket, claim.get(), pauses}; }
@@ -218,6 +219,8 @@ class KeyWaits {
   bool admit(const Request& request, const ReplyTo& to);
   bool is_key_busy(const Request& request) const;
   void ask_for_turn(const Request& first);
+  bool is_moving(const Waiter& first) const;
+  Instant renew_in_moving_queue(Waiter& waiter);
   void forget(const Waiter& waiter);
   void return_to_router(Waiter& waiter) const;
   bool is_plain_move(const Request& step) const;

@@ -95,6 +95,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
         !first.batch && locks_.claims.any_on(at->first, [](const KeyClaim&) { return true; });
     const bool has_holder = is_claimed || locks_.members.holds_any_of(at->first);
     const bool makes_progress = may_extend && (first.batch || has_holder || awaits_slow_update);
+    const bool moves = may_extend && is_moving(first);
     const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
     const bool of_transaction = is_transaction(at->second.front().request.op);
     const auto lacks_quorum = [this](const Request& request) {
@@ -108,7 +109,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
       if (is_yielding(waiter.request) && !reads_key(waiter.request.op) &&
           !quorum_.reaches(write_quorum(waiter.request)))
         waiter.deadline = std::min(waiter.deadline, usual_deadline);
-      if (due < waiter.deadline) return false;
+      if (due < (moves && !lacks_quorum(waiter.request) ? renew_in_moving_queue(waiter) : waiter.deadline))
+        return false;
       forget(waiter);
       // A retried increment may have run before, so it cannot be rejected as not done.
       if (waiter.to.unsure)

@@ -1,7 +1,12 @@
 #pragma once
 // A Redis client names no timeout. Its request therefore keeps waiting while a transaction makes progress on
-// its key (docs/internals/replication.md, rule 24). The callers of other ports have timeouts of their own.
+// its key, and while its queue moves (docs/internals/replication.md, rules 24 and 77). The callers of other
+// ports have timeouts of their own.
 
+#include <algorithm>
+
+#include "region/core/state/reply_to.h"
+#include "region/request/overload.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -18,5 +23,14 @@ inline constexpr BytesView kPatientMark = "p";
 
 inline void mark_as_patient(Request& request) { request.token = kPatientMark; }
 inline bool is_patient(const Request& request) { return request.token == kPatientMark; }
+
+// Returns the time at which a request gives up in a queue that is only busy. A write with a fixed timeout
+// leaves early enough for its commit, because a commit that times out has an unknown outcome. `distance` is
+// the round trip between the sites of a stretched region.
+inline Instant latest_start(const Request& request, const ReplyTo& to, Instant deadline, Duration distance) {
+  constexpr Duration kCommitWithin = Duration::millis(500);
+  if (is_patient(request) || reads_key(request.op) || to.unsure || !may_be_deferred(request)) return deadline;
+  return deadline - std::min(Duration{(deadline - to.trace.arrived).ns / 4}, kCommitWithin + distance * 3);
+}
 
 }  // namespace atolldb::region

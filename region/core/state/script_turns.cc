@@ -34,6 +34,9 @@ void ScriptTurns::run(Instant now, const std::function<void(const Turn&)>& take_
     if (paused_.size() >= before) resume_at_ = now + kResumedEvery;
   }
   for (steps_ = 0; steps_ < kStepsAtOnce && !new_.empty();) take_turn(take_from(new_));
+  for (steps_ = 0; steps_ < kTransactionStepsAtOnce && !transactions_.empty();)
+    take_turn(take_from(transactions_));
+  steps_ = 0;
 }
 
 ScriptTurns::Turn ScriptTurns::take_from(std::deque<Turn>& queue) {

@@ -3,7 +3,10 @@
 // paused (docs/internals/replication.md, rule 23). The loop serves all other requests between the turns.
 //
 // Invariants:
-// - New scripts and paused requests have separate queues, and each iteration of the loop serves both.
+// - New scripts, forwarded transactions and paused requests have separate queues, and each iteration of the
+//   loop serves all three.
+// - A forwarded transaction needs a turn only while transactions keep the loop busy. The acknowledgements
+//   that arrive behind it would otherwise wait for its scripts (rule 77).
 // - A script that needs more than one turn takes a Place in a line. Only the first kPausedMax scripts of the
 //   line continue, and only the very first may grow beyond kSmallBytesMax. That bounds their memory.
 
@@ -30,6 +33,8 @@ class ScriptTurns {
  public:
   // After this many steps, an iteration of the event loop begins no further turn from the same queue.
   static constexpr uint64_t kStepsAtOnce = 300'000;
+  // Transactions have this limit instead, both in their queue and between two calls of run().
+  static constexpr uint64_t kTransactionStepsAtOnce = 10 * kStepsAtOnce;
   // The turns of requests that pause again begin this far apart, so a blocked request does not spin. A
   // script's turn takes longer than this, so the node is never idle in between.
   static constexpr Duration kResumedEvery = Duration::millis(1);
@@ -67,9 +72,11 @@ class ScriptTurns {
   static uint64_t steps_of_turn(size_t rows_at_once, bool is_first);
 
   void add_new(Turn&& turn) { new_.push_back(std::move(turn)); }
+  bool is_busy() const { return steps_ >= kTransactionStepsAtOnce || !transactions_.empty(); }
+  void add_transaction(Turn&& turn) { transactions_.push_back(std::move(turn)); }
   void add_paused(Turn&& turn) { paused_.push_back(std::move(turn)); }
   Instant due(Instant now) const {
-    if (!new_.empty()) return now;
+    if (!new_.empty() || !transactions_.empty()) return now;
     return paused_.empty() ? Instant::never() : std::max(resume_at_, now);
   }
   // Hands out the turns of one iteration of the event loop. `take_turn` reports its work to spend().
@@ -93,7 +100,7 @@ class ScriptTurns {
   Turn take_from(std::deque<Turn>& queue);
   void wake(std::optional<Turn>& waiting);
 
-  std::deque<Turn> new_, paused_;
+  std::deque<Turn> new_, transactions_, paused_;
   std::list<std::optional<Turn>> line_;  // Each Place has an entry, which holds its turn while it waits.
   Instant resume_at_{INT64_MIN / 2};
   uint64_t steps_ = 0;

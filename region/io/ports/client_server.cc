@@ -178,7 +178,7 @@ void ClientServer::turn_away(const std::string& why) {
 
 // Returns true if the request was rejected, because its frame has waited too long for the event loop.
 bool ClientServer::refuse_if_late(Instant now, Duration waited, uint32_t number, const Request& request) {
-  const bool is_excess = watch_.refuses(now, waited);
+  const bool is_excess = watch_.refuses(now, waited, request.deadline_ms);
   const bool has_timed_out = request.deadline_ms != 0 && waited > Duration::millis(request.deadline_ms);
   if (!(is_excess || has_timed_out) || !(may_be_deferred(request) || request.op == Op::command)) return false;
   ++stats_.requests;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "region/request/refusals.h"
+#include "region/request/request_move.h"
 #include "region/resp/connection/lone_command.h"
 #include "region/resp/connection/pipelined_exec.h"
 #include "region/resp/dispatch/channels.h"
@@ -282,7 +283,11 @@ void Pipeline::prepare(Request& request) const {
   request.needs_quorum = execution_ || (!session_.watched.tokens.empty() && region::is_read(request.op));
   if (session_.overrides_r) require_quorum_read(request);
   request.deadline_ms = std::max(request.deadline_ms, region::default_deadline_ms(request));
-  if (session_.timeout_ms != 0) request.deadline_ms = session_.timeout_ms;
+  if (session_.timeout_ms != 0) {
+    request.deadline_ms = session_.timeout_ms;
+    // Coordinators recognize the steps of an SMOVE only in patient requests.
+    if (region::move_step_of(request) == region::MoveStep::none) request.token = region::kTimedMark;
+  }
   request.session = request.by_user = true;
   request.on_behind = session_.on_behind;
   const auto is_elsewhere = [this](const region::SeenIn& seen) { return seen.region != node_.region_id; };
