@@ -160,7 +160,8 @@ class CommandRules(SharedClusterTest):
         app.call("CLIENT", "TRACKING", "ON", "BCAST")
         for line in ("SELECT 1", "SET hidden 1", "SELECT 0", "SET first 1"):
             self.admin.call(*line.split())
-        while (keys := app.read()[1]) is not None:
+        while True:
+            keys = app.read()[1]
             self.assertNotIn(b"hidden", keys)
             if b"last" in keys:
                 break

@@ -202,7 +202,7 @@ test('cluster kept users, with restarts', python, args: [files('kept_users_test.
   env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: ['long'], timeout: 300)
 test('cluster pub/sub', python, args: [files('pubsub_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
-foreach name, suite : {'OneNode': 'cluster', 'Exact': 'long'}
+foreach name, suite : {'OneNode': 'cluster', 'LostTracking': 'cluster', 'Exact': 'long'}
   test('cluster tracking ' + name, python, args: [files('tracking_test.py'), name], env: cluster_environment,
     depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 600)
 endforeach

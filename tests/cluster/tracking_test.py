@@ -11,17 +11,18 @@ from resp_client import Client
 
 
 class Cache:
-    """A RESP3 connection that collects its invalidations. None stands for all keys."""
+    """A RESP3 connection that collects its invalidations. It accepts only what Redis sends without a flush.
+    Lettuce and Redisson ignore a null, and Redisson reads only the first key of a message."""
 
     def __init__(self, client, *options):
-        self.client, self.dropped = client, []
+        self.client, self.dropped, self.has_prefixes = client, [], "BCAST" in options
         client.call("HELLO", 3)
         assert self.call("CLIENT", "TRACKING", "ON", *options) == "OK"
 
     def take_push(self):
         kind, keys = self.client.read()
-        assert kind == b"invalidate", kind
-        self.dropped += [None] if keys is None else [key.decode() for key in keys]
+        assert kind == b"invalidate" and keys and (len(keys) == 1 or self.has_prefixes), (kind, keys)
+        self.dropped += [key.decode() for key in keys]
 
     def read(self):
         while self.client.file.peek(1).startswith(b">"):
@@ -37,8 +38,11 @@ class Cache:
         return [self.read() for _ in lines.split("; ")]
 
     def await_drop(self, *keys):
-        while None not in self.dropped and not set(keys) <= set(self.dropped):
+        missing = set(keys) - set(self.dropped)
+        while missing:
+            known = len(self.dropped)
             self.take_push()
+            missing.difference_update(self.dropped[known:])
         dropped, self.dropped = self.dropped, []
         return dropped
 
@@ -64,6 +68,23 @@ class OneNode(ClusterTest):
         cache.await_drop("b", "c")
         if cache.run("SET short 1 PX 200; GET short")[1] is not None:
             cache.await_drop("short")
+
+    def test_each_invalidation_names_one_key(self):
+        cache, keys = Cache(self.client()), [f"{{price}}{number}" for number in range(100)]
+        cache.call("MGET", *keys)
+        insist(self.client(), "MSET", *(word for key in keys for word in (key, 1)))
+        cache.await_drop(*keys)
+
+    def test_a_target_that_has_quit_is_reported_although_its_socket_is_open(self):
+        target = self.client()
+        number = target.call("CLIENT", "ID")
+        cache = Cache(self.client(), "REDIRECT", number)
+        self.assertEqual(target.call("QUIT"), "OK")
+        self.assertIn(b"broken_redirect", str(cache.call("CLIENT", "TRACKINGINFO")).encode())
+        cache.client.send("GET", "orphan")
+        self.assertIsNone(cache.client.read())
+        insist(self.client(), "SET", "orphan", 1)
+        self.assertEqual(cache.client.read(), [b"tracking-redir-broken", number])
 
     def test_counted_collections_are_invalidated_by_expiry(self):
         cache, items = Cache(self.client()), " ".join(map(str, range(200)))
@@ -113,14 +134,30 @@ class OneNode(ClusterTest):
         self.fail("the monitor is still connected")
 
 
+class LostTracking(ClusterTest):
+    def test_keys_are_named_and_clients_with_prefixes_are_disconnected(self):
+        cluster = self.enterContext(Cluster(regions="eu", nodes=3, partitions=4))
+        cache = Cache(self.enterContext(Client(cluster.port("eu-1"))))
+        keys = [f"{{product}}{number:0100}" for number in range(12000)]
+        for first in range(0, len(keys), 1000):
+            cache.call("MGET", *keys[first:first + 1000])
+        follower = Cache(self.enterContext(Client(cluster.port("eu-1"))), "BCAST")
+        cluster.kill("eu-2")
+        cluster.kill("eu-3")
+        cache.await_drop(*keys)
+        self.assertEqual(follower.client.file.read(1), b"")
+
+
 class Exact(ClusterTest):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(regions="eu", nodes=3, partitions=4))
-        # The handovers of a new cluster invalidate keys. So does the end of the last BCAST, so this client stays.
-        cache = Cache(cls.enterClassContext(Client(cls.cluster.port("eu-1"))), "BCAST", "PREFIX", "unused")
-        while select.select([cache.client.socket], [], [], 6)[0]:
-            cache.take_push()
+        # The handovers of a new cluster invalidate keys, and disconnect this client. The end of the last BCAST also
+        # invalidates keys, so the client stays.
+        while True:
+            cache = Cache(cls.enterClassContext(Client(cls.cluster.port("eu-1"))), "BCAST", "PREFIX", "unused")
+            if not select.select([cache.client.socket], [], [], 6)[0]:
+                break
 
     def client(self, node="eu-1"):
         return self.enterContext(Client(self.cluster.port(node)))

@@ -26,6 +26,7 @@ class State(NamedTuple):
     tracked: bool = False
     # These fields belong to the client's node.
     reply: Optional[Reply] = None
+    side_reply: Optional[Reply] = None  # A side poll only registers the key.
     cursor: Tuple[int, int] = (0, 0)
     entry: str = ""  # "", "wanted" or "registered"
     reading: bool = False
@@ -47,18 +48,29 @@ def coordinator_moves(s: State) -> Iterator[Tuple[str, State]]:
 def poll_moves(s: State, mutation: str) -> Iterator[Tuple[str, State]]:
     if s.reply is None:
         is_lost = s.cursor[0] != s.log and mutation != "a cursor fits any log"
-        registers = s.entry == "wanted"
         awaited = 0 if mutation == "a poll awaits no commit" else s.logged
-        yield "poll", s._replace(reply=Reply(s.log, s.end, is_lost or s.cursor[1] < s.end, registers, awaited),
-                                 tracked=s.tracked or registers)
+        for registers in {False, s.entry == "wanted"}:
+            yield "poll", s._replace(reply=Reply(s.log, s.end, is_lost or s.cursor[1] < s.end, registers, awaited),
+                                     tracked=s.tracked or registers)
         return
     is_told = s.entry != "" and mutation != "a failed poll invalidates nothing"
-    yield "timeout", s._replace(reply=None, cursor=(0, 0), entry="", pending=s.pending or is_told)
+    for cursor in {(0, 0), s.cursor}:
+        yield "timeout", s._replace(reply=None, side_reply=None, cursor=cursor, entry="", pending=s.pending or is_told)
     if s.committed >= s.reply.awaited:
         after = s._replace(reply=None, cursor=(s.reply.log, s.reply.end))
         if s.reply.invalidates and s.entry == "registered":
             after = after._replace(entry="", pending=True)
         yield "poll ends", after._replace(entry="registered") if s.reply.registers else after
+
+
+def side_poll_moves(s: State, mutation: str) -> Iterator[Tuple[str, State]]:
+    side = s.side_reply
+    if side is None and s.entry == "wanted":
+        yield "side poll", s._replace(side_reply=Reply(s.log, s.end, False, True, s.logged), tracked=True)
+    if side is not None and s.committed >= side.awaited:
+        is_unread = s.cursor[1] <= side.end or mutation == "a side poll counts behind the cursor"
+        counts = is_unread and (s.cursor[0] == side.log or mutation == "a side poll counts in any log")
+        yield "side poll ends", s._replace(side_reply=None, entry="registered" if counts and s.entry else s.entry)
 
 
 def client_moves(s: State, mutation: str) -> Iterator[Tuple[str, State]]:
@@ -73,12 +85,14 @@ def client_moves(s: State, mutation: str) -> Iterator[Tuple[str, State]]:
 
 
 def check(_scenario: str, mutation: str) -> None:
-    graph = Graph(State(), lambda s: [*coordinator_moves(s), *poll_moves(s, mutation), *client_moves(s, mutation)])
+    graph = Graph(State(), lambda s: [*coordinator_moves(s), *poll_moves(s, mutation), *side_poll_moves(s, mutation),
+                                      *client_moves(s, mutation)])
     graph.require_progress(lambda s: s.cached in (None, s.committed), ("poll", "commit", "invalidate"))
 
 
 MUTATIONS = ["a cursor fits any log", "a poll awaits no commit", "a failed poll invalidates nothing",
-             "a read precedes its registration", "an invalidation overtakes the reply"]
+             "a read precedes its registration", "an invalidation overtakes the reply",
+             "a side poll counts behind the cursor", "a side poll counts in any log"]
 
 if __name__ == "__main__":
     sys.exit(report(check, ["one key"], dict.fromkeys(MUTATIONS, "one key")))

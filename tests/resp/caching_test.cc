@@ -7,7 +7,8 @@ namespace atolldb::resp {
 namespace {
 
 constexpr const char* kInvalidatesK = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n";
-constexpr const char* kInvalidatesAll = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
+
+Bytes invalidation_of(const std::vector<Bytes>& keys) { return ">2\r\n$10\r\ninvalidate\r\n" + encode(keys); }
 
 struct CachingFixture : Fixture {
   explicit CachingFixture(const Bytes& options = {}) {
@@ -36,6 +37,22 @@ struct CachingFixture : Fixture {
     const region::TrackingNews news{{1, position}, std::move(changed), false, false, UINT32_MAX};
     node.tracker->handle_reply(now, polls[0].id, &news);
     wake();
+  }
+  void reply(const tracking::Tracker::Poll& to, region::TrackingNews news = {}) {
+    if (news.cursor.log == 0) news.cursor = {1, position};
+    news.next_expiry_ms = UINT32_MAX;
+    node.tracker->handle_reply(now, to.id, &news);
+    wake();
+  }
+  // Tracks the keys as if the client had read them.
+  void track(const std::vector<Bytes>& keys) {
+    for (const Bytes& key : keys) node.tracker->track(*node.tracker->find(0), {}, key, 0);
+    for (auto polls = pass({}); !polls.empty(); polls = pass(Duration::millis(5)))
+      for (const auto& one : polls) reply(one);
+  }
+  void lose_log() {
+    node.tracker->handle_nudge({});
+    reply(pass(Duration::millis(200)).at(0), {.cursor = {2, 0}, .has_gap = true});
   }
   void cache_k() {
     send({"GET", "k"});
@@ -166,13 +183,15 @@ TEST_CASE("caching: the session reads one replica, a cacheable read uses the quo
   CHECK(f.next().request.needs_quorum);
 }
 
-TEST_CASE("caching: an older node may run a script, the client drops everything after the reply", "[resp]") {
+TEST_CASE("caching: an older node may run a script, the connection closes after the reply", "[resp]") {
   CachingFixture f;
   f.node.has_format_15 = [] { return false; };
   f.send({"EVAL_RO", "return redis.call('exists', 'k')", "0"});
   CHECK(f.output().empty());
   f.answer_value(f.next(), ":1\r\n");
-  CHECK(f.output() == Bytes(":1\r\n") + kInvalidatesAll);
+  f.wake();
+  CHECK(f.output() == ":1\r\n");
+  CHECK(f.get().finished());
 }
 
 TEST_CASE("caching: the reply to EXEC stalls halfway, the client is disconnected", "[resp]") {
@@ -188,12 +207,112 @@ TEST_CASE("caching: the reply to EXEC stalls halfway, the client is disconnected
   CHECK_FALSE(f.is_connected);
 }
 
-TEST_CASE("caching: too many invalidations, the client drops everything", "[resp]") {
-  CachingFixture f("BCAST PREFIX k");
-  f.poll({{"k"}, {"other"}, {"k"}});
+TEST_CASE("caching: several keys change at once, each message names one key", "[resp]") {
+  CachingFixture f("OPTOUT");
+  f.track({"a", "b"});
+  f.poll({{"a"}, {"b"}});
+  CHECK(f.output() == invalidation_of({"a"}) + invalidation_of({"b"}));
+}
+
+TEST_CASE("caching: BCAST, each message names the keys of one prefix", "[resp]") {
+  CachingFixture f("BCAST PREFIX a PREFIX b");
+  f.poll({{"a1"}, {"b1"}, {"other"}, {"a2"}, {"a1"}});
+  CHECK(f.output() == invalidation_of({"a1", "a2"}) + invalidation_of({"b1"}));
+}
+
+TEST_CASE("caching: tracking is lost, the client gets each key as fast as it reads", "[resp]") {
+  CachingFixture f("OPTOUT");
+  std::vector<Bytes> keys;
+  Bytes expected, received;
+  for (int i = 1000; i < 4000; ++i)
+    expected += invalidation_of({keys.emplace_back(std::to_string(i) + Bytes(1000, 'k'))});
+  f.track(keys);
+  f.lose_log();
+  f.send({"PING"});
+  while (f.get().has_output()) {
+    CHECK(f.get().output_bytes() < f.limits.output_bytes_max + (64U << 10));
+    received += f.output();
+  }
+  CHECK((received == expected + "+PONG\r\n"));
+}
+
+TEST_CASE("caching: BCAST, the connection closes only if changes are lost", "[resp]") {
+  CachingFixture f("BCAST");
+  f.node.tracker->handle_reply(f.now, f.pass(tracking::Tracker::kPollEvery).at(0).id, nullptr);
+  f.poll({{"k"}});
   CHECK(f.output() == kInvalidatesK);
-  f.poll(std::vector<region::ChangedKey>(20, {Bytes(kKeyBytesMax, 'k')}));
-  CHECK(f.output() == kInvalidatesAll);
+  CHECK_FALSE(f.get().closing());
+  GENERATE(false, true) ? f.lose_log() : void(f.pass(tracking::Tracker::kLease));
+  CHECK(f.output().empty());
+  CHECK(f.get().finished());
+}
+
+TEST_CASE("caching: the target of a redirection does not read, both connections close", "[resp]") {
+  CachingFixture f("BCAST");
+  tracking::Tracker& tracker = *f.node.tracker;
+  const tracking::Cache& bystander = tracker.open(2);
+  tracker.redirect(*tracker.find(0), 1);
+  const std::vector<region::ChangedKey> changed(64, {Bytes(kKeyBytesMax, 'k')});
+  for (size_t bytes = 0; bytes < tracking::Tracker::kQueueBytesMax; bytes += changed.size() * kKeyBytesMax) {
+    REQUIRE_FALSE(f.get().closing());
+    f.poll(changed);
+  }
+  CHECK(f.get().finished());
+  CHECK(tracker.find(1)->why_dropped != nullptr);
+  CHECK(bystander.why_dropped == nullptr);
+}
+
+TEST_CASE("caching: the source of a redirection ends, its target gets the tracked keys", "[resp]") {
+  CachingFixture f;
+  tracking::Tracker& tracker = *f.node.tracker;
+  tracker.redirect(tracker.open(1), 0);
+  tracker.track(*tracker.find(1), {}, "k", 1);
+  tracker.close(1);
+  f.wake();
+  CHECK(f.output() == kInvalidatesK);
+}
+
+TEST_CASE("caching: a miss arrives during another miss, it does not wait for that registration", "[resp]") {
+  CachingFixture f("OPTOUT");
+  f.cache_k();
+  f.send({"GET", "a"});
+  const auto first = f.pass({}).at(0);
+  f.send({"GET", "b"});
+  const auto side = f.pass(Duration::millis(5)).at(0);
+  CHECK(side.value.keys == std::vector<Key>{"b"});
+  CHECK(f.asked.empty());
+  SECTION("each read leaves with its own registration") {
+    f.reply(first);
+    CHECK(f.next().request.key == Key("a"));
+    CHECK(f.asked.empty());
+    f.reply(side);
+  }
+  SECTION("the reads keep their order") {
+    f.reply(side);
+    CHECK(f.asked.empty());
+    f.reply(first);
+    CHECK(f.next().request.key == Key("a"));
+  }
+  SECTION("the key is registered again if the main poll has read past its registration") {
+    f.reply(first, {.cursor = {1, 1}, .changed = {{"b"}}});
+    f.next();
+    f.reply(side);
+    CHECK(f.asked.empty());
+    const auto again = f.pass({}).at(0);
+    CHECK(again.value.keys == std::vector<Key>{"b"});
+    f.reply(again, {.cursor = {1, 1}});
+  }
+  CHECK(f.next().request.key == Key("b"));
+}
+
+TEST_CASE("caching: another read is in flight, the invalidation of an answered read does not wait",
+          "[resp]") {
+  CachingFixture f("OPTOUT");
+  f.get().receive("GET k\nGET other\n", f.asked);
+  f.poll();
+  f.answer_value(f.next(), "v");
+  f.poll({{"k"}});
+  CHECK(f.output() == Bytes("$1\r\nv\r\n") + kInvalidatesK);
 }
 
 TEST_CASE("caching: the connection ends, the node stops polling", "[resp]") {

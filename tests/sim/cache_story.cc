@@ -25,7 +25,7 @@ struct CachingClient {
 
   uint32_t machine = 0;
   uint64_t generation = 0, id = 0;
-  bool opts_in = false;
+  bool opts_in = false, follows_prefix = false;
   resp::Node node;
   std::unique_ptr<resp::Connection> connection;
   std::vector<resp::Asked> asked;
@@ -133,6 +133,7 @@ class CacheStory {
     client->connection->take_output();
     const Bytes mode = std::array{"", "NOLOOP", "OPTIN", "BCAST PREFIX g:cached"}.at(dice_.below(4));
     client->opts_in = mode == "OPTIN";
+    client->follows_prefix = mode.starts_with("BCAST");
     send(client, "CLIENT TRACKING ON " + mode);
     return client;
   }
@@ -157,8 +158,9 @@ class CacheStory {
     bool reads_again = false;
     for (Bytes line, previous; std::getline(lines, line); previous = line) {
       line.pop_back();
-      if (line == "_" && previous == "invalidate") {
-        client->cache.clear();
+      if (previous == "invalidate") {
+        if (line == "_" || (line != "*1" && !client->follows_prefix))
+          verdict_.fail("an invalidation begins with " + line + ", which Redis would not send");
       } else if (const auto entry = client->cache.find(line); entry != client->cache.end()) {
         reads_again |= world_.now() - entry->second.cached_at > Duration::millis(100);
         client->cache.erase(entry);

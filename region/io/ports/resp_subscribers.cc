@@ -64,10 +64,17 @@ void RespServer::wake_caches() {
       continue;
     }
     if (peer->unwritten == 0) peer->wrote = now_;
+    const bool was_closing = peer->connection.closing();
     const bool is_in_time = peer->connection.wake(peer->asked);
     took(*peer);
-    if (!is_in_time && !peer->is_deaf)
-      disconnect_subscriber(*peer, "an unfinished reply delays its invalidations");
+    const resp::Session& session = peer->connection.session();
+    const char* why_dropped = session.tracking->cache.why_dropped;
+    if (why_dropped != nullptr && !was_closing)
+      log_.write(log_.subscriber, now_, "subscriber disconnected",
+                 [&] { return " client=" + session.endpoint.peer + log_field("reason", why_dropped); });
+    if (is_in_time || peer->is_deaf) continue;
+    why_dropped != nullptr ? close(*peer)
+                           : disconnect_subscriber(*peer, "an unfinished reply delays its invalidations");
   }
 }
 

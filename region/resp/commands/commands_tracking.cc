@@ -11,6 +11,7 @@ constexpr size_t kPrefixesOfClientMax = 1'024;
 
 struct TrackingOptions {
   Tracking::Settings settings;
+  std::optional<uint64_t> target;
   bool broadcasts = false, opts_in = false, opts_out = false;
   std::vector<BytesView> prefixes;
 };
@@ -20,8 +21,8 @@ TrackingMode tracking_mode_of(const Session& session) {
 }
 
 // The connections of other users count as absent, so that nobody can send messages to them.
-std::optional<Failure> parse_redirect(const Call& call, BytesView word, Tracking::Settings& settings) {
-  if (settings.redirect_id != 0) return "ERR A client can only redirect to a single other client";
+std::optional<Failure> parse_redirect(const Call& call, BytesView word, TrackingOptions& options) {
+  if (options.target) return "ERR A client can only redirect to a single other client";
   const auto number = parse_number(word);
   if (!number) return kNotANumber;
   const region::Access& access = *call.node.access;
@@ -30,8 +31,8 @@ std::optional<Failure> parse_redirect(const Call& call, BytesView word, Tracking
     if (other.id != static_cast<uint64_t>(*number) ||
         access.user_of(other.who) != access.user_of(call.session.who))
       continue;
-    settings.redirect_id = other.id;
-    settings.redirect_handle = other.endpoint.handle;
+    options.settings.redirect_id = other.id;
+    options.target = other.endpoint.handle;
     return std::nullopt;
   }
   return "ERR The client ID you want redirect to does not exist";
@@ -42,7 +43,7 @@ std::optional<Failure> parse_tracking(const Call& call, TrackingOptions& options
     const BytesView word = call.words[i];
     const bool has_value = i + 1 < call.words.size();
     if (equals(word, "redirect") && has_value) {
-      if (auto fault = parse_redirect(call, call.words[++i], options.settings)) return fault;
+      if (auto fault = parse_redirect(call, call.words[++i], options)) return fault;
     } else if (equals(word, "prefix") && has_value) {
       options.prefixes.push_back(call.words[++i]);
     } else if (equals(word, "bcast")) {
@@ -117,11 +118,7 @@ void turn_tracking_on(Call& call, TrackingOptions& options) {
           Failure(ErrorCode::busy, "this node's memory for prefixes is full; use fewer prefixes"));
   }
   state.settings = options.settings;
-  if (state.settings.redirect_id != 0) {
-    tracking::Cache& target = state.tracker->open(state.settings.redirect_handle);
-    target.is_target = true;
-    state.tracker->wake(target);
-  }
+  state.tracker->redirect(state.cache, options.target);
   // The connection defers the response to this request until all partitions have been polled.
   return options.broadcasts ? call.ask(request_of(Op::ping, {}), render_ok) : call.reply.ok();
 }

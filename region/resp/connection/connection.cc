@@ -61,7 +61,7 @@ void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
 }
 
 void Connection::go_on(std::vector<Asked>& asked) {
-  if (caching_.holds_requests()) return caching_.deliver(pipeline_);
+  if (session().tracking) caching_.note_asked(asked);
   pipeline_.advance(asked);
   if (session().tracking) caching_.deliver(pipeline_);
   if (session().subscriber && !holds_messages()) pipeline_.replies().release_messages(pipeline_.session());
@@ -72,9 +72,9 @@ void Connection::go_on(std::vector<Asked>& asked) {
 
 // The target of a redirection gets its Tracking here.
 bool Connection::wake(std::vector<Asked>& asked) {
-  Tracking::open(pipeline_.session(), node_);
+  if (Tracking::open(pipeline_.session(), node_).cache.why_dropped != nullptr && !closing()) stop();
   for (Caching::Answer& one : caching_.resume(pipeline_, asked))
-    answer(one.slot, one.number, std::move(one.response), asked);
+    accept(one.slot, one.number, std::move(one.response), asked);
   go_on(asked);
   return !caching_.is_stuck();
 }
@@ -141,11 +141,16 @@ bool Connection::try_read_ahead(const Command* command, BytesView input, std::ve
   return true;
 }
 
-// All answers are delivered before further commands begin, so that these commands can share a bundle.
 void Connection::answer(uint32_t slot, uint32_t number, region::Response&& response,
                         std::vector<Asked>& asked) {
+  if (!session().tracking || !caching_.try_defer(slot, number, response, pipeline_))
+    accept(slot, number, std::move(response), asked);
+}
+
+// All answers are delivered before further commands begin, so that these commands can share a bundle.
+void Connection::accept(uint32_t slot, uint32_t number, region::Response&& response,
+                        std::vector<Asked>& asked) {
   Session& state = pipeline_.session();
-  if (state.tracking && caching_.try_defer(slot, number, response, pipeline_)) return;
   if (number == ReadAhead::kNumber) {
     if (!pipeline_.read_ahead().is_waiting()) return;
     if (!state.has_lost_history) region::join(state.seen, {node_.region_id, response.seen});
@@ -161,6 +166,7 @@ void Connection::answer(uint32_t slot, uint32_t number, region::Response&& respo
     replies.recount();
     return go_on(asked);
   }
+  if (state.tracking) caching_.note_asked(asked);
   pipeline_.answer(slot, number, std::move(response), asked);
   if (pipeline_.has_hung_up()) stop();
   go_on(asked);

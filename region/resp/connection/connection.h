@@ -39,7 +39,7 @@ class Connection {
   bool push(BytesView message);
   size_t unread_message_bytes() const;
   // Continues after the node's Tracker has woken this connection. Returns false if an invalidation cannot be
-  // delivered in time, so that the client has to be disconnected.
+  // delivered in time, so that the client has to be disconnected at once.
   bool wake(std::vector<Asked>& asked);
   // Writes a monitor's lines, unless they have to follow a reply. Returns false if too many are unread.
   bool show(Monitor& monitor);
@@ -124,6 +124,7 @@ class Connection {
   size_t begin_commands(BytesView bytes, std::vector<Asked>& asked);
   bool try_read_ahead(const Command* command, BytesView input, std::vector<Asked>& asked);
   bool holds_messages() const;
+  void accept(uint32_t slot, uint32_t number, region::Response&& response, std::vector<Asked>& asked);
   void go_on(std::vector<Asked>& asked);
 
   const Node& node_;

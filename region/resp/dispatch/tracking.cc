@@ -12,13 +12,7 @@ Tracking& Tracking::open(Session& session, const Node& node) {
 Tracking::Tracking(std::shared_ptr<tracking::Tracker> of_node, uint64_t handle)
     : tracker(std::move(of_node)), cache(tracker->open(handle)) {}
 
-// The target of a redirection may not notice that this connection has ended.
-Tracking::~Tracking() {
-  const bool is_relied_on = !cache.reads.empty() || !cache.prefixes.empty() || !cache.pending.empty();
-  if (tracking::Cache* other = target(); is_relied_on && other != nullptr && other != &cache)
-    tracker->push(*other, &tracking::Cache::ready, {});
-  tracker->close(cache.handle);
-}
+Tracking::~Tracking() { tracker->close(cache.handle); }
 
 void Tracking::turn_off() {
   tracker->stop(cache);
@@ -26,9 +20,7 @@ void Tracking::turn_off() {
   excepts_next_ = false;
 }
 
-tracking::Cache* Tracking::target() const {
-  return settings.redirect_id == 0 ? &cache : tracker->find(settings.redirect_handle);
-}
+tracking::Cache* Tracking::target() const { return tracker->target_of(cache); }
 
 bool Tracking::covers_next(const Session& session) const {
   const bool is_exception = session.queued ? excepts_transaction_ : excepts_next_;
@@ -46,6 +38,7 @@ Tracking::Reads Tracking::reads_of(const Command* command, const std::vector<Byt
     if (!one.has(Command::kReadOnly | Command::kScript) || one.keys.empty() || watches_keys(one)) return;
     reads.any = true;
     if (settings.mode == Mode::broadcast) return;
+    reads.has_script |= one.has(Command::kScript);
     for (const KeyView key : keys_in(database, one, arguments))
       if (key.size() <= kKeyBytesMax && node.access->may(session.who, region::Need::read, key))
         reads.keys.push_back(key);
@@ -70,9 +63,7 @@ void Tracking::begin(const Command* command, const Reads& reads, const Session& 
   for (const KeyView key : reads.keys)
     tracker->track(cache, node.placement.partition_of_key(key), key, commands_);
   // A coordinator of version 0.5 or older does not report the keys that a script reads without naming them.
-  if (reads.any && command != nullptr && command->has(Command::kScript | Command::kExecutes) &&
-      !node.has_format_15())
-    note_untracked_read(std::nullopt);
+  if (reads.has_script && !node.has_format_15()) note_untracked_read(std::nullopt);
   is_executing_ = command != nullptr && command->has(Command::kExecutes);
   if (!session.queued &&
       (command == nullptr || !command->has(Command::kOnConnection) || command->subcommands.empty()))
@@ -80,7 +71,9 @@ void Tracking::begin(const Command* command, const Reads& reads, const Session& 
 }
 
 void Tracking::note_untracked_read(std::optional<Bytes> key) {
-  if (is_on()) tracker->push(cache, &tracking::Cache::pending, {std::move(key), commands_});
+  if (!is_on()) return;
+  has_unknown_reads_ |= !key;
+  if (key) tracker->push(cache, &tracking::Cache::pending, {*std::move(key), commands_});
 }
 
 }  // namespace atolldb::resp

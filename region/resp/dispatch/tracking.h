@@ -20,7 +20,7 @@ class Tracking {
   struct Settings {
     Mode mode = Mode::off;
     bool no_loop = false;
-    uint64_t redirect_id = 0, redirect_handle = 0;  // The id is 0 without a redirection.
+    uint64_t redirect_id = 0;  // The id is 0 without a redirection.
   };
 
   // Creates the session's object if it has none.
@@ -43,6 +43,7 @@ class Tracking {
   struct Reads {
     std::vector<KeyView> keys;
     bool any = false;  // A script may read without naming a key.
+    bool has_script = false;
   };
   // Returns the cacheable reads of the next command. For EXEC, these are the reads of the transaction.
   // `command` may be null.
@@ -50,11 +51,13 @@ class Tracking {
                  const Node& node) const;
   // Counts the next command, and tracks its reads.
   void begin(const Command* command, const Reads& reads, const Session& session, const Node& node);
-  // Invalidates a key that a running script has read without naming it, or else all keys.
+  // Invalidates a key that a running script has read without naming it. If the key is unknown, the
+  // connection has to close after the script's reply.
   void note_untracked_read(std::optional<Bytes> key);
   // Commands are numbered from 1.
   uint64_t commands() const { return commands_; }
   uint64_t last_read() const { return last_read_; }
+  bool has_unknown_reads() const { return has_unknown_reads_; }
 
   const std::shared_ptr<tracking::Tracker> tracker;
   tracking::Cache& cache;
@@ -63,6 +66,7 @@ class Tracking {
  private:
   uint64_t commands_ = 0, last_read_ = 0;
   bool excepts_next_ = false, excepts_transaction_ = false;
+  bool has_unknown_reads_ = false;
   bool is_executing_ = false;  // The latest command is EXEC.
 };
 

@@ -54,11 +54,11 @@ class UndeclaredReads {
   static bool is_notice(const Message& message) {
     return message.kind == Kind::pattern && !message.channel.empty();
   }
-  // An element without a value stands for all keys.
+  // An element without a value says that the script has read too many keys to list them.
   static std::vector<std::optional<Bytes>> keys_in(const Message& notice);
 
  private:
-  static constexpr size_t kListBytesMax = 64U << 10;
+  static constexpr size_t kListBytesMax = 1U << 20;
 
   std::set<Bytes, std::less<>> known_;
   Bytes list_;
