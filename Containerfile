@@ -39,6 +39,6 @@ ENV PATH=/usr/bin
 USER 10001:10001
 WORKDIR /var/lib/atoll
 VOLUME /var/lib/atoll
-EXPOSE 7000 8000 9000 10000 11000 12000 13000
+EXPOSE 7000 8000 9000 10000 11000 12000 13000 13030 13060
 HEALTHCHECK --interval=5s --timeout=5s --start-period=60s --retries=3 CMD ["atoll-health"]
 ENTRYPOINT ["atoll-entrypoint"]

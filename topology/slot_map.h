@@ -3,10 +3,8 @@
 // writes the map, and the Redis port reads it, both on the event loop. The map is only advice, because every
 // node can serve every key (docs/internals/replication.md, rule 56).
 
-#include <array>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -52,27 +50,6 @@ struct SlotMap {
   std::vector<Member> absent;  // These nodes are down, starting or stopping, and may get slots again.
   // Returns the address that another node would announce if it had this node's settings. This may be unset.
   std::function<std::optional<Address>(const Node&)> guess_address;
-};
-
-// Tells Sentinel clients which Redis port to use for each database. It is written and read like a SlotMap.
-struct SentinelMap {
-  struct Member : SlotMap::Member {
-    bool takes_clients = false;
-  };
-
-  explicit SentinelMap(const SlotMap::Member& self) : members{Member{self}} {}
-
-  std::vector<Member> members;  // This node comes first.
-  // Holds an index into `members` for each database, or nothing while clients should ask another node.
-  std::array<std::optional<uint16_t>, kDatabases> primaries;
-  bool has_changed = false;  // The reader resets this.
-
-  // Most libraries ask the Sentinels again only after their connection has closed. A node that is cut off
-  // therefore closes the connections of the machines that have asked any node of the region.
-  static constexpr size_t kAskersMax = 1'024, kClientHostsMax = 16'384;
-  std::map<std::string, Instant> askers;        // The reader adds each machine with Instant::never().
-  std::map<std::string, Instant> client_hosts;  // Each machine has the time of its latest report.
-  bool must_dismiss = false;                    // This is set once in each outage, and the reader resets it.
 };
 
 }  // namespace atolldb::topology

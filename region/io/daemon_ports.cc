@@ -64,6 +64,28 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   return out;
 }
 
+// Adds the Sentinel port and the replica port to `addresses`, if the settings open them.
+Status offer_sentinel(Daemon& daemon, const Settings::Listen& listen, resp::Node& facts,
+                      ListenAddresses& addresses) {
+  const Settings& settings = daemon.settings;
+  const auto announced =
+      announced_address(settings.sentinel.announce, "sentinel", *daemon.self, daemon.self->resp.port);
+  if (!announced) return announced.error();
+  const auto at = sentinel_addresses_of(settings, listen, *daemon.self);
+  if (!at) return at.error();
+  daemon.sentinel_map =
+      std::make_shared<topology::SentinelMap>(topology::SlotMap::Member{daemon.self->number, *announced});
+  daemon.sentinel_map->members.front().sentinel = at->sentinel.announced;
+  daemon.sentinel_map->members.front().replica = at->replica.announced;
+  facts.sentinel = &daemon.sentinel.emplace(daemon.sentinel_map, settings.sentinel.names);
+  facts.sentinel_admits_anybody = settings.sentinel_port && settings.sentinel_port->anonymous;
+  if (settings.sentinel_port) facts.sentinel_port = at->sentinel.listen.front().port;
+  if (settings.replica_port) facts.replica_port = at->replica.listen.front().port;
+  for (const PortAddresses* port : {&at->sentinel, &at->replica})
+    addresses.insert(addresses.end(), port->listen.begin(), port->listen.end());
+  return ok();
+}
+
 DoorLimits limit_doors(EventLog& log, const Daemon& daemon) {
   const DoorLimits limits = door_limits(daemon.descriptors, daemon.topology.nodes.size());
   if (limits.lowered)
@@ -125,12 +147,8 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   ListenAddresses resp_addresses = listen_addresses(listen.resp, daemon.self->resp);
   resp::Node facts = facts_of(options, daemon);
   facts.slow_log = &daemon.slow_log;
-  const auto announced =
-      announced_address(daemon.settings.sentinel.announce, "sentinel", *daemon.self, daemon.self->resp.port);
-  if (!announced) return {{ExitCode::usage, options.settings_file + ": " + announced.error().message}};
-  daemon.sentinel_map =
-      std::make_shared<topology::SentinelMap>(topology::SlotMap::Member{daemon.self->number, *announced});
-  facts.sentinel = &daemon.sentinel.emplace(daemon.sentinel_map, daemon.settings.sentinel.names);
+  if (const Status offered = offer_sentinel(daemon, listen, facts, resp_addresses); !offered)
+    return {{ExitCode::usage, options.settings_file + ": " + offered.error().message}};
   if (daemon.settings.cluster_port) {
     const auto at = addresses_of(*daemon.settings.cluster_port, listen, *daemon.self);
     if (!at) return {{ExitCode::usage, options.settings_file + ": " + at.error().message}};

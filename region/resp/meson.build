@@ -97,6 +97,7 @@ resp_lib = static_library('resp',
   'waits/held_replies.cc',
   'connection/pipeline_restarts.cc',
   'connection/pipeline_turns.cc',
+  'cluster/sentinel_commands.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [pch['base'], request_dep, services_dep, rdb_dep, json_dep, openssl_dep])

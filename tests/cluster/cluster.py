@@ -157,6 +157,12 @@ class Cluster:
         """The port on which this node takes Redis Cluster clients."""
         return self.port(node) + ports.CLUSTER_PORT_OFFSET
 
+    def sentinel_port(self, node):
+        return self.port(node) + ports.SENTINEL_PORT_OFFSET
+
+    def replica_port(self, node):
+        return self.port(node) + ports.REPLICA_PORT_OFFSET
+
     def node_dir(self, node):
         return os.path.join(self.dir, node)
 

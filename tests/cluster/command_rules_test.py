@@ -2,15 +2,23 @@
 """ACL rules on commands mean what they mean in Valkey, and hold in scripts, in transactions and at every port."""
 
 import base64
+import contextlib
+import hashlib
 import http.client
 import json
 import os
+import shutil
+import subprocess
+import unittest
+import urllib.request
 
-from cluster import Cluster, SharedClusterTest, long_only, main
-from redis_server import Reference
+from cluster import Cluster, ClusterTest, SharedClusterTest, long_only, main, wait_until
+from redis_server import Reference, unused_port
 from resp_client import Client, Error
 
 HTTP_PORT_OFFSET = 1000  # from a node's Redis port
+EXPORTER_RULES = ("+client +ping +info +config|get +cluster|info +slowlog +latency +memory +select +get +scan "
+                  "+xinfo +type +pfcount +strlen +llen +scard +zcard +hlen +xlen +eval")
 
 
 def as_root(cluster, *args):
@@ -136,6 +144,102 @@ class CommandRules(SharedClusterTest):
             self.assert_denied(done.stdout + done.stderr, "del")
         self.assertEqual(self.cluster.atoll("get", "h", "--key", key), "v")
 
+    def server_rights(self, client):
+        rights = {line for line in ("slowlog len", "slowlog reset", "client kill id 999999", "acl log")
+                  if not isinstance(client.call(*line.split()), Error)}
+        return {line.removesuffix(" id 999999") for line in rights} | (
+            {"info"} if b"connected_clients" in client.call("INFO") else set())
+
+    def test_rules_grant_commands_on_the_whole_node(self):
+        monitoring = {"info", "slowlog len", "slowlog reset"}
+        for rules, rights in ((EXPORTER_RULES, monitoring | {"client kill"}), ("+@read +info", {"info"}),
+                              ("+@all", monitoring | {"client kill", "acl log"}), ("+@all -@dangerous +info", {"info"}),
+                              ("+info +acl|log +slowlog -slowlog|reset", {"info", "acl log", "slowlog len"})):
+            app = self.user(rules)
+            self.set_rules(">other")
+            self.assertEqual(self.server_rights(app), rights, rules)
+            self.set_rules("reset on >secret ~* " + self.admin.call("ACL", "GETUSER", "app")[5].decode())
+            self.assertEqual(self.server_rights(app), rights, rules)
+            self.admin.call("ACL", "DELUSER", "app")
+            with open(self.cluster.root + "/users.acl", "w") as file:
+                file.write(f"user app on >secret ~* {rules}\n")
+            as_root(self.cluster, "access", "import", file.name, "--cluster")
+            app = self.enterContext(Client(self.cluster.port("eu-1")))
+            app.call("AUTH", "app", "secret")
+            self.assertEqual(self.server_rights(app), rights, rules)
+
+    def test_stored_restrictions_grant_only_what_they_name(self):
+        app = self.user("+@all")
+        for rules, rights in (("+@all", set()), ("+@all -keys", set()), ("-@all +@connection +@slow", set()),
+                              ("+@all +info", {"info"}),
+                              ("+@all +client|kill -client|id +info", {"info", "client kill"}),
+                              ("-@all " + EXPORTER_RULES, {"info", "slowlog len", "slowlog reset"})):
+            as_root(self.cluster, "access", "add", "app", "--cluster", "--commands", rules)
+            self.set_rules(">other ~more")
+            self.assertEqual(self.server_rights(app), rights, rules)
+
+    @unittest.skipUnless(shutil.which("prometheus-redis-exporter"), "needs redis_exporter")
+    def test_the_exporter_works_with_its_documented_user(self):
+        self.user(EXPORTER_RULES)
+        self.admin.call("SET", "exported", 1)
+        self.admin.call("ACL", "LOG", "RESET")
+        address, pages = f"127.0.0.1:{unused_port()}", []
+        exporter = self.enterContext(subprocess.Popen(
+            ["prometheus-redis-exporter", "-web.listen-address", address, "-redis.user", "app",
+             "-redis.password", "secret", "-check-keys", "exported",
+             "-redis.addr", f"127.0.0.1:{self.cluster.port(self.cluster.names()[-1])}"]))
+        self.addCleanup(exporter.kill)
+
+        def scrape():
+            with contextlib.suppress(OSError):
+                pages.append(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+                    f"http://{address}/metrics").read().decode())
+            return pages
+
+        wait_until("the exporter listens", scrape)
+        for line in ("redis_up 1", 'redis_exporter_last_scrape_error{err=""} 0', "redis_memory_used_bytes ",
+                     "redis_db_keys{", "redis_connected_clients ", "redis_commands_total{",
+                     "redis_slowlog_length ", "redis_key_size{"):
+            self.assertIn("\n" + line, pages[0])
+        self.assertEqual(self.admin.call("ACL", "LOG"), [])
+
+    def test_acl_log_agrees_with_the_reference(self):
+        def log_of(admin, port):
+            admin.call(*"ACL SETUSER app reset on >secret ~k &c +get +publish +multi +exec +eval +set".split())
+            admin.call("ACL", "LOG", "RESET")
+            with Client(port) as app:
+                for line in ("GET k", "AUTH app wrong", "AUTH app secret", "GET other", "DEL k", "PUBLISH d m",
+                             "GET other", "CLIENT LIST", "EVAL redis.call('incr','k') 1 k", "MULTI", "DEL k"):
+                    app.call(*line.split())
+            entries = admin.call("ACL", "LOG")
+            return [entry[:10] + entry[10::2] for entry in entries]
+
+        reference = self.enterContext(Reference())
+        self.assertEqual(log_of(self.admin, self.cluster.port(self.cluster.names()[-1])),
+                         log_of(self.enterContext(Client(reference.port)), reference.port))
+
+    def test_acl_log_is_bounded(self):
+        app = self.user("+get +acl|log resetkeys ~k")
+        for number in range(200):
+            app.call("GET", f"{number}" + "x" * 2000)
+        entries = app.call("ACL", "LOG", 1000)
+        self.assertEqual([len(entries), entries[0][7], len(app.call("ACL", "LOG"))], [128, b"(redacted)", 10])
+        self.assertEqual([app.call("ACL", "LOG", "RESET"), app.call("ACL", "LOG")], ["OK", []])
+
+    def test_an_http_call_needs_only_its_own_command(self):
+        for rule, filling, method, path, status in (
+                ("+del", "SADD c m", "DELETE", "set/c", 204), ("+del", "HSET c f v", "DELETE", "map/c", 204),
+                ("+del", "RPUSH c i", "DELETE", "list/c", 204), ("+del", "ZADD c 1 m", "DELETE", "zset/c", 204),
+                ("+del", "SET c v", "DELETE", "set/c", 409), ("+scard", "SADD c m", "DELETE", "set/c", 403),
+                ("+zrange", "ZADD c 1 m", "GET", "zset/c", 200), ("+zcard", "ZADD c 1 m", "GET", "zset/c", 403),
+                ("+zremrangebyrank", "ZADD c 1 m", "DELETE", "zset/c?start=0", 200),
+                ("+zremrangebyrank", "ZADD c 1 m", "DELETE", "zset/c?min=0", 403),
+                ("+ttl", "SET c v", "GET", "expiry/c", 200), ("+get", "SET c v", "GET", "expiry/c", 403)):
+            self.user(rule)
+            self.admin.call("DEL", "c")
+            self.admin.call(*filling.split())
+            self.assertEqual(self.http(method, "/v1/" + path), status, (rule, path))
+
     def test_monitor_needs_its_rule_and_all_databases(self):
         for rules in ("+@read", "+@read +@write +@pubsub", "+@read -keys", "+@all -select", "+@all -monitor"):
             app = self.user(rules)
@@ -183,7 +287,7 @@ class CommandRules(SharedClusterTest):
         self.assertIn("NOPERM", str(app.call("PUBLISH", "+switch-master", "x")))
         self.assertIn("NOPERM", str(app.call("EVAL", "redis.call('PUBLISH', '+switch-master', 'x')", 0)))
         self.set_rules("resetchannels")
-        self.assertEqual(app.call("SENTINEL", "REPLICAS", "db1"), [])
+        self.assertIsInstance(app.call("SENTINEL", "REPLICAS", "db1"), list)
         self.assertEqual(app.call("SUBSCRIBE", "+switch-master")[2], 1)
 
     @long_only
@@ -199,6 +303,28 @@ class CommandRules(SharedClusterTest):
             with Client(other.port("eu-1")) as app:
                 app.call("AUTH", "app", "secret")
                 self.assert_denied(app.call("FLUSHALL"), "flushall")
+
+
+class UsersFile(ClusterTest):
+    def test_imported_and_written_rules_grant_info_and_the_slow_log(self):
+        cluster = self.enterContext(Cluster(regions="eu", nodes=1, partitions=4))
+        users, acl = cluster.root + "/users.toml", cluster.root + "/users.acl"
+        with open(users, "w") as file:
+            file.write(f'plain = "any"\n[[user]]\nname = "written"\nread = ["*"]\n'
+                       f'commands = "-@all {EXPORTER_RULES}"\n'
+                       f'secrets = ["password:{hashlib.sha256(b"secret").hexdigest()}"]\n')
+        with open(acl, "w") as file:
+            for name, rules in (("exporter", EXPORTER_RULES), ("reader", "+@read +info +slowlog"),
+                                ("wide", "+@all -keys"), ("all", "+@all")):
+                file.write(f"user {name} on >secret ~* {rules}\n")
+        self.assertIn("\nall: in a users file", cluster.run("access", "import", acl, "--file", users).stderr)
+        cluster.environment["ATOLL_KEY"] = cluster.node_dir("eu-1") + "/node.key"
+        cluster.add_settings(f'[access]\nfile = "{users}"\n')
+        for name in ("written", "exporter", "reader", "wide"):
+            with Client(cluster.port("eu-1")) as client:
+                client.call("AUTH", name, "secret")
+                self.assertIn(b"connected_clients", client.call("INFO"), name)
+                self.assertIsInstance(client.call("SLOWLOG", "LEN"), int, name)
 
 
 @long_only

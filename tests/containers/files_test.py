@@ -253,7 +253,7 @@ class Files(unittest.TestCase):
 
         self.assertTrue(all(rule["from"] for rule in rules))
         self.assertEqual([ports_of(source) for source in ('name": "shop"', "127.2.0.0/16", "atoll-region")],
-                         [{7000, 8000, 10000, 12000, 13000}, {8000, 9000, 10000, 12000}, {11000}])
+                         [{7000, 8000, 10000, 12000, 13000, 13030, 13060}, {8000, 9000, 10000, 12000}, {11000}])
 
     def test_the_backup_job_gets_only_the_key_of_a_reader(self):
         self.done("kubernetes", "shop", "--regions", "eu")
@@ -327,7 +327,9 @@ class Files(unittest.TestCase):
         for field in ("selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"):
             self.assertEqual(after[field], before[field])
         before["template"]["spec"]["containers"][0]["env"].append({"name": "TMPDIR", "value": "/var/lib/atoll"})
-        before["template"]["spec"]["containers"][0]["ports"].append({"name": "cluster", "containerPort": 13000})
+        before["template"]["spec"]["containers"][0]["ports"] += [
+            {"name": name, "containerPort": port}
+            for name, port in (("cluster", 13000), ("sentinel", 13030), ("replica", 13060))]
         self.assertEqual(after["template"]["spec"], before["template"]["spec"])
 
     def daemon(self, *options):

@@ -31,7 +31,7 @@ LAYERS = {
     "region/node": [*CORES, *STORE, "region/services"],
     "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "crdt/deltas/extent_items.h",
                     "region/request", "region/services",
-                    "region/rdb", "topology/slot_map.h"],
+                    "region/rdb", "topology/sentinel_map.h", "topology/slot_map.h"],
     "region/script": ["crdt/base", "region/request", "region/services", "region/resp"],
     "region/http": ["crdt/base", "topology", "region/request", "region/services"],
     "client": FORMS,

@@ -33,6 +33,19 @@ TEST_CASE("settings: the cluster port, announces what the file says or refuses i
     CHECK(announced(line) == "refused");
 }
 
+TEST_CASE("settings: the ports for Sentinel clients, have numbers of their own") {
+  const auto announced = [](const std::string& text) -> std::string {
+    const Settings settings = parse_settings(text, "f").value();
+    const auto at = sentinel_addresses_of(settings, settings.listen, {.name = "eu-1", .resp = {"db", 7000}});
+    return at ? at->sentinel.announced.text() + " " + at->replica.announced.text() : "refused";
+  };
+  CHECK(announced("") == ":0 :0");
+  CHECK(announced("[sentinel_port]\n[replica_port]") == "db:13030 db:13060");
+  CHECK(announced("[sentinel]\nannounce = 'nat:1'\n[sentinel_port]\nport = 26379") == "nat:26379 :0");
+  CHECK(announced("[cluster_port]\n[sentinel_port]\nport = 13000") == "refused");
+  CHECK(announced("[sentinel_port]\n[replica_port]\noffset = 6030") == "refused");
+}
+
 TEST_CASE("settings: the example of the docs, read", "[region]") {
   const auto settings = read_settings("docs/examples/atolld.toml");
   REQUIRE(settings);
@@ -65,7 +78,7 @@ TEST_CASE("settings: unknown keys and values of another kind, refused with what 
   CHECK(why_refused("[scripts]\nsteps_max = 5\n").starts_with("f:2:13: found "));
   CHECK(why_refused("[listne]\n") ==
         "f:1:2: found unknown key \"listne\" in the node's settings, expected listen, http, access, tls, "
-        "scripts, healing, replication, cluster_port, slowlog or sentinel; did "
+        "scripts, healing, replication, cluster_port, slowlog, sentinel, sentinel_port or replica_port; did "
         "you mean "
         "\"listen\"?");
   CHECK_THAT(

@@ -64,7 +64,8 @@ class NodeInit(unittest.TestCase):
 
     def test_settings_that_exist_are_kept(self):
         os.makedirs(self.path("etc"), exist_ok=True)
-        for text, is_extended in (("[cluster_port]\n[healing]\nout_after_s = 0\n", False),
+        sections = "[cluster_port]\n[sentinel_port]\n[replica_port]\n"
+        for text, is_extended in ((sections + "[healing]\nout_after_s = 0\n", False),
                                   ("[http]\nidle_s = 9", True)):
             with open(self.path("etc/atolld.toml"), "w", encoding="utf-8") as file:
                 file.write(text)

@@ -45,7 +45,8 @@ TEST_CASE("redis users: names, passwords and prefixes, as ACL SAVE writes them",
       CHECK(values_of(everybody, "read") == Texts{"*"});
       CHECK(everybody.write.empty());
       REQUIRE(redis.remarks.size() == 2);
-      CHECK(redis.remarks[0].starts_with("alice: +@all allows everything with their keys, and nothing else"));
+      CHECK(redis.remarks[0].starts_with(
+          "alice: +@all allows neither managing users nor changing the cluster"));
     }
 }
 
@@ -88,7 +89,7 @@ TEST_CASE("redis users: what differs from Redis is said", "[tools]") {
               "c: may authenticate, but has permission for no key",
               "d: may read what it may write, unlike in Redis",
               "f: has no password, so nobody can authenticate; `atoll access add` makes one"});
-  CHECK(redis.remarks[5].starts_with("d: +@all allows everything with their keys, and nothing else"));
+  CHECK(redis.remarks[5].starts_with("d: +@all allows neither managing users nor changing the cluster"));
 }
 
 TEST_CASE("redis users: rules on commands are kept", "[tools]") {

@@ -29,6 +29,7 @@
 #include "storage/interface/store.h"
 #include "topology/region_placement.h"
 #include "topology/revision.h"
+#include "topology/sentinel_map.h"
 
 namespace atolldb::region {
 
@@ -513,9 +514,14 @@ struct Leads {
   uint32_t resp_port = 0;
   bool takes_clients = false;
   std::vector<Bytes> askers = {};  // These machines have lately asked the sender for a primary.
+  topology::Address sentinel = {}, replica = {};  // The port is 0 if the sender does not open it.
+  uint64_t names_digest = 0;                      // This covers the sender's service names, and is never 0.
+  std::vector<Bytes> names = {};                  // These are sent only if the receiver's digest differs.
+  std::vector<topology::SentinelFailover> failovers = {};
   void fields(auto& io) {
     io(number, host, port, withdraws, knows_withdrawal, epochs);
     io.behind(resp_port != 0, resp_host, resp_port, takes_clients, askers);
+    io.behind(resp_port != 0 && names_digest != 0, sentinel, replica, names_digest, names, failovers);
   }
 };
 // Asks the other nodes of the region for script sources (script_lookups.h).

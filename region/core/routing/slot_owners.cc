@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/encoding/digest.h"
 #include "region/core/routing/ways.h"
 #include "topology/names.h"
+#include "topology/sites.h"
 
 namespace atolldb::region {
 
@@ -27,6 +29,10 @@ uint16_t owner_without_claim(std::span<const NodeNumber> replicas,
     if (const auto found = candidates.find(replica); found != candidates.end()) return found->second;
   return std::next(candidates.begin(), static_cast<ptrdiff_t>(partition % candidates.size()))->second;
 }
+
+bool is_closed_or_valid(const topology::Address& port) {
+  return port.port == 0 || topology::is_host(port.host);
+}
 }  // namespace
 
 void SlotOwners::on(NodeNumber from, uint32_t process, const Leads& leads) {
@@ -35,11 +41,14 @@ void SlotOwners::on(NodeNumber from, uint32_t process, const Leads& leads) {
     return;
   if (leads.resp_port != 0 && (!topology::is_host(leads.resp_host) || leads.resp_port > UINT16_MAX)) return;
   if (leads.askers.size() > topology::SentinelMap::kAskersMax) return;
+  if (!is_closed_or_valid(leads.sentinel) || !is_closed_or_valid(leads.replica)) return;
   Heard& heard = heard_[from];
   if (heard.process == process && leads.number <= heard.leads.number) return;
   has_new_claims_ |= heard.process != process || heard.leads.epochs != leads.epochs ||
                      heard.leads.takes_clients != leads.takes_clients;
   heard = {process, leads};
+  heard.leads.names = {};
+  if (node_.host.sentinel_map) merge_services(leads);
   if (node_.host.sentinel_map && !canary("sentinel_clients_unreported")) note_askers(leads);
   if (std::exchange(peer.withdraws, leads.withdraws) != leads.withdraws) told_.erase(from);
   if (has_new_claims_ || leads.withdraws || own_.withdraws) tick();
@@ -140,6 +149,38 @@ void SlotOwners::offer_to_sentinels(View& view) {
   if (std::exchange(own_.takes_clients, takes_clients) != takes_clients) told_.clear();
   if (takes_clients) view.serving.push_back(node_.self);
   if (!map.askers.empty()) report_askers(map);
+  if (std::exchange(map.has_news, false) || own_.names_digest == 0) share_services(map);
+}
+
+// All nodes drop the same names at the limit, so their digests become equal.
+void SlotOwners::merge_services(const Leads& leads) {
+  topology::SentinelMap& map = *node_.host.sentinel_map;
+  for (const Bytes& name : leads.names) {
+    if (!topology::is_service_name(name)) continue;
+    if (map.names.size() >= map.kNamesMax && name > *map.names.rbegin()) continue;
+    map.has_news |= map.names.insert(name).second;
+    if (map.names.size() > map.kNamesMax) map.names.erase(std::prev(map.names.end()));
+  }
+  for (const topology::SentinelFailover& failover : leads.failovers) {
+    const auto known = map.failovers.find(failover.target);
+    if (known == map.failovers.end()
+            ? map.failovers.size() >= map.kFailoversMax || !topology::is_service_name(failover.target)
+            : std::pair(failover.number, failover.to) <= std::pair(known->second.number, known->second.to))
+      continue;
+    map.failovers[failover.target] = failover;
+    map.has_news = map.has_changed = true;
+  }
+}
+
+void SlotOwners::share_services(topology::SentinelMap& map) {
+  uint64_t sum = 0;
+  for (const std::string& name : map.names) sum += crdt::hash_of(name, {}).low;
+  own_.names_digest = sum | 1U;
+  own_.failovers.clear();
+  for (const auto& [target, failover] : map.failovers) own_.failovers.push_back(failover);
+  own_.sentinel = map.members.front().sentinel;
+  own_.replica = map.members.front().replica;
+  told_.clear();
 }
 
 // A machine is named in several messages, because a message can be lost.
@@ -178,10 +219,22 @@ std::vector<SlotOwners::Claim> SlotOwners::choose_owners(const Candidates& candi
 // A database that is not whole has no single leader. It follows one partition too, so that all nodes agree.
 void SlotOwners::assign(topology::SentinelMap& map) const {
   map.members.resize(1);
-  for (const auto& [number, heard] : heard_)
-    if (heard.leads.resp_port != 0)
-      map.members.push_back(
-          {{number, {heard.leads.resp_host, static_cast<uint16_t>(heard.leads.resp_port)}}});
+  for (const auto& [number, heard] : heard_) {
+    const Leads& leads = heard.leads;
+    if (leads.resp_port == 0) continue;
+    map.members.push_back({{number, {leads.resp_host, static_cast<uint16_t>(leads.resp_port)}},
+                           false,
+                           leads.sentinel,
+                           leads.replica,
+                           {},
+                           leads.names_digest != 0});
+  }
+  if (node_.home().stretched) {
+    map.sites = topology::sites_of(node_.topology);
+    for (const topology::Node& node : node_.topology.nodes)
+      for (auto& member : map.members)
+        if (member.number == node.number) member.site = node.zone;
+  }
   Candidates candidates;
   for (size_t i = 0; i < map.members.size(); ++i) {
     auto& member = map.members[i];
@@ -192,8 +245,11 @@ void SlotOwners::assign(topology::SentinelMap& map) const {
   map.primaries.fill(std::nullopt);
   if (view_.is_down || candidates.empty()) return;
   const std::vector<Claim> claims = choose_owners(candidates);
-  for (uint8_t database = 0; database < kDatabases; ++database)
-    map.primaries[database] = claims[raw(node_.topology.placement.partition_of_whole(database))].owner;
+  for (uint8_t database = 0; database < kDatabases; ++database) {
+    const Claim& claim = claims[raw(node_.topology.placement.partition_of_whole(database))];
+    map.primaries[database] = claim.owner;
+    map.epochs[database] = claim.epoch;
+  }
 }
 
 void SlotOwners::assign(SlotMap& map) const {
@@ -290,7 +346,12 @@ void SlotOwners::announce() {
       own_.port = host.slot_map->members.front().address.port;
     }
     own_.knows_withdrawal = peer.withdraws;
+    const Leads* theirs = leads_of(number);
+    if (host.sentinel_map && theirs != nullptr && theirs->names_digest != 0 &&
+        theirs->names_digest != own_.names_digest)
+      own_.names.assign(host.sentinel_map->names.begin(), host.sentinel_map->names.end());
     work_.out.send(number, own_);
+    own_.names.clear();
   }
 }
 

@@ -61,6 +61,8 @@ class SlotOwners {
   void offer_to_sentinels(View& view);
   void report_askers(topology::SentinelMap& map);
   void note_askers(const Leads& leads);
+  void merge_services(const Leads& leads);
+  void share_services(topology::SentinelMap& map);
   void assign(topology::SlotMap& map) const;
   void assign(topology::SentinelMap& map) const;
   void list_absent(topology::SlotMap& map) const;

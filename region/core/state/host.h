@@ -15,6 +15,7 @@
 #include "region/request/request_script.h"
 #include "region/services/slow/trace.h"
 #include "topology/revision.h"
+#include "topology/sentinel_map.h"
 #include "topology/slot_map.h"
 
 namespace atolldb::crdt {

@@ -78,9 +78,14 @@ Answer remove_some(const Exchange& exchange, Op remove, Op count, const char* pa
 }
 
 Answer remove_all(const Exchange& exchange, Op count, const char* type) {
-  const Response size = exchange.ask(count);
-  // A retry must reach its reply record, even if the key has another type by now.
-  if (failed(size) && !(exchange.call.idempotency_key && size.code == Errc::wrong_type)) return failure(size);
+  // A user with rules on commands needs only DEL. Such users exist only where the coordinator checks the
+  // type.
+  if (const region::User* user = exchange.door.user; user == nullptr || user->commands.empty()) {
+    const Response size = exchange.ask(count);
+    // A retry must reach its reply record, even if the key has another type by now.
+    if (failed(size) && !(exchange.call.idempotency_key && size.code == Errc::wrong_type))
+      return failure(size);
+  }
   // The key may get another type meanwhile. Only a coordinator of version 0.4 or older does not check again.
   Request deletion = exchange.request(Op::del);
   region::arg::OnlyTypeOf::set(deletion, count);

@@ -6,11 +6,11 @@
 #include <cerrno>
 #include <charconv>
 
-#include "region/resp/cluster/sentinel.h"
 #include "storage/files/error_reason.h"
 #include "topology/document.h"
 #include "topology/names.h"
 #include "topology/section.h"
+#include "topology/sentinel_map.h"
 #include "topology/slot_map.h"
 
 namespace atolldb::region {
@@ -38,9 +38,11 @@ std::vector<std::string> ip_addresses(const Section& section, std::string_view k
 }
 
 Settings::Listen read_listen(const Section& section) {
-  section.allow({"resp", "http", "client", "peer", "ring", "cluster"});
-  return {ip_addresses(section, "resp"), ip_addresses(section, "http"), ip_addresses(section, "client"),
-          ip_addresses(section, "peer"), ip_addresses(section, "ring"), ip_addresses(section, "cluster")};
+  section.allow({"resp", "http", "client", "peer", "ring", "cluster", "sentinel", "replica"});
+  return {ip_addresses(section, "resp"),     ip_addresses(section, "http"),
+          ip_addresses(section, "client"),   ip_addresses(section, "peer"),
+          ip_addresses(section, "ring"),     ip_addresses(section, "cluster"),
+          ip_addresses(section, "sentinel"), ip_addresses(section, "replica")};
 }
 
 constexpr std::string_view kAnnounceForm =
@@ -80,13 +82,26 @@ Settings::Announced read_announce(const Section& section) {
   return addresses;
 }
 
-Settings::ClusterPort read_cluster_port(const Section& section) {
-  section.allow({"port", "offset", "announce", "notify_own_keys"});
-  Settings::ClusterPort set{section.number("port", {1, UINT16_MAX}), read_announce(section),
+Settings::FurtherPort read_further_port(const Section& section) {
+  Settings::FurtherPort set{section.number("port", {1, UINT16_MAX}), read_announce(section),
                             section.number("offset", {1, UINT16_MAX})};
   if (set.port && set.offset) section.fail_value("offset", "either port or offset");
-  set.notify_own_keys = section.flag("notify_own_keys").value_or(false);
   return set;
+}
+
+Settings::ClusterPort read_cluster_port(const Section& section) {
+  section.allow({"port", "offset", "announce", "notify_own_keys"});
+  return {read_further_port(section), section.flag("notify_own_keys").value_or(false)};
+}
+
+Settings::SentinelPort read_sentinel_port(const Section& section) {
+  section.allow({"port", "offset", "announce", "anonymous"});
+  return {read_further_port(section), section.flag("anonymous").value_or(false)};
+}
+
+Settings::FurtherPort read_replica_port(const Section& section) {
+  section.allow({"port", "offset", "announce"});
+  return read_further_port(section);
 }
 
 Settings::Sentinel read_sentinel(const Section& section) {
@@ -95,7 +110,7 @@ Settings::Sentinel read_sentinel(const Section& section) {
   Settings::Sentinel set{read_announce(section), {}};
   if (const auto names = section.table("names", kNames))
     for (const topology::Entry& entry : section.find("names")->entries) {
-      if (!resp::Sentinel::is_service_name(entry.key)) section.fail_value("names", kNames);
+      if (!topology::is_service_name(entry.key)) section.fail_value("names", kNames);
       set.names[entry.key] = static_cast<uint8_t>(names->number(entry.key, {0, kDatabases - 1}).value_or(0));
     }
   return set;
@@ -185,7 +200,7 @@ slow::Limits read_slow_log(const Section& section) {
 Settings read_document(const Section& document) {
   Settings settings;
   document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication", "cluster_port",
-                  "slowlog", "sentinel"});
+                  "slowlog", "sentinel", "sentinel_port", "replica_port"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
   if (const auto section = document.section("access")) read_access(*section, settings);
@@ -197,7 +212,26 @@ Settings read_document(const Section& document) {
   if (const auto section = document.section("sentinel")) settings.sentinel = read_sentinel(*section);
   if (const auto section = document.section("cluster_port"))
     settings.cluster_port = read_cluster_port(*section);
+  if (const auto section = document.section("sentinel_port"))
+    settings.sentinel_port = read_sentinel_port(*section);
+  if (const auto section = document.section("replica_port"))
+    settings.replica_port = read_replica_port(*section);
   return settings;
+}
+
+// `kind` is the first word of the port's section. `own` and `resp` are the hosts under [listen].
+Result<PortAddresses> addresses_of_port(const Settings::FurtherPort& set, const std::string& kind,
+                                        uint16_t offset, const std::vector<std::string>& own,
+                                        const std::vector<std::string>& resp, const topology::Node& self) {
+  const uint64_t port = set.port.value_or(uint64_t{self.resp.port} + set.offset.value_or(offset));
+  if (port > UINT16_MAX || port == self.resp.port)
+    return {Errc::invalid, "found the " + kind + " port " + std::to_string(port) +
+                               ", expected a port of its own up to 65535; set port under [" + kind +
+                               "_port]"};
+  const topology::Address usual{self.resp.host, static_cast<uint16_t>(port)};
+  const auto announced = announced_address(set.announce, kind + "_port", self, usual.port);
+  if (!announced) return announced.error();
+  return PortAddresses{listen_addresses(own.empty() ? resp : own, usual), *announced};
 }
 
 }  // namespace
@@ -240,18 +274,40 @@ Result<topology::Address> announced_address(const Settings::Announced& announce,
                              "], expected " + std::string(kAnnounceForm)};
 }
 
-Result<ClusterPortAddresses> addresses_of(const Settings::ClusterPort& set, const Settings::Listen& listen,
-                                          const topology::Node& self) {
-  const uint64_t port =
-      set.port.value_or(uint64_t{self.resp.port} + set.offset.value_or(topology::kClusterPortOffset));
-  if (port > UINT16_MAX || port == self.resp.port)
-    return {Errc::invalid, "found the cluster port " + std::to_string(port) +
-                               ", expected a port of its own up to 65535; set port under [cluster_port]"};
-  const topology::Address usual{self.resp.host, static_cast<uint16_t>(port)};
-  const auto announced = announced_address(set.announce, "cluster_port", self, usual.port);
-  if (!announced) return announced.error();
-  return ClusterPortAddresses{listen_addresses(listen.cluster.empty() ? listen.resp : listen.cluster, usual),
-                              *announced};
+Result<PortAddresses> addresses_of(const Settings::ClusterPort& set, const Settings::Listen& listen,
+                                   const topology::Node& self) {
+  return addresses_of_port(set, "cluster", topology::kClusterPortOffset, listen.cluster, listen.resp, self);
+}
+
+// A port that announces nothing itself is announced at the host of the standalone port. A connection's role
+// follows from its port number, so the numbers must differ even on different addresses.
+Result<SentinelAddresses> sentinel_addresses_of(const Settings& settings, const Settings::Listen& listen,
+                                                const topology::Node& self) {
+  const auto standalone = announced_address(settings.sentinel.announce, "sentinel", self, self.resp.port);
+  if (!standalone) return standalone.error();
+  std::vector<uint16_t> taken;
+  if (settings.cluster_port)
+    if (const auto at = addresses_of(*settings.cluster_port, listen, self))
+      taken.push_back(at->listen.front().port);
+  const auto find = [&](const Settings::FurtherPort& set, const std::string& kind, uint16_t offset,
+                        const std::vector<std::string>& hosts) -> Result<PortAddresses> {
+    auto at = addresses_of_port(set, kind, offset, hosts, listen.resp, self);
+    if (!at) return at;
+    const uint16_t port = at->listen.front().port;
+    if (std::ranges::count(taken, port) > 0)
+      return {Errc::invalid, "found the port " + std::to_string(port) +
+                                 " twice, expected a port of its own under [" + kind + "_port]"};
+    taken.push_back(port);
+    if (set.announce.empty()) at->announced.host = standalone->host;
+    return at;
+  };
+  Result<PortAddresses> sentinel = PortAddresses{}, replica = PortAddresses{};
+  if (settings.sentinel_port)
+    sentinel = find(*settings.sentinel_port, "sentinel", topology::kSentinelPortOffset, listen.sentinel);
+  if (settings.replica_port)
+    replica = find(*settings.replica_port, "replica", topology::kReplicaPortOffset, listen.replica);
+  if (!sentinel || !replica) return sentinel ? replica.error() : sentinel.error();
+  return SentinelAddresses{*sentinel, *replica};
 }
 
 // A node that listens only on loopback addresses has only local callers, which use the topology's host names.

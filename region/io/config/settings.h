@@ -28,17 +28,26 @@ struct Settings {
   // Lists each port's IPv4 and IPv6 addresses. An empty list means the node's address in the topology.
   struct Listen {
     std::vector<std::string> resp, http, client, peer, ring;
-    std::vector<std::string> cluster = {};  // An empty list means the addresses of `resp`.
+    // An empty list means the addresses of `resp`.
+    std::vector<std::string> cluster = {}, sentinel = {}, replica = {};
   } listen;
   // Holds "HOST" or "HOST:PORT" by node name. The empty name stands for all nodes.
   using Announced = std::map<std::string, std::string>;
-  struct ClusterPort {
+  // Configures a further port for Redis clients, which is open if the settings have its section.
+  struct FurtherPort {
     std::optional<uint64_t> port;
     Announced announce;
     std::optional<uint64_t> offset = {};  // Without `port`, the port is this far above the Redis port.
+  };
+  struct ClusterPort : FurtherPort {
     bool notify_own_keys = false;  // Each node reports only its own keyspace events, as in Redis Cluster.
   };
+  struct SentinelPort : FurtherPort {
+    bool anonymous = false;  // Clients may ask and listen without a password.
+  };
   std::optional<ClusterPort> cluster_port;
+  std::optional<SentinelPort> sentinel_port;
+  std::optional<FurtherPort> replica_port;
   struct Http {
     std::optional<uint64_t> idle_s;
     // Lists the host names that clients may use, or "*" for any. sites_of() defines the default.
@@ -78,13 +87,20 @@ Result<Settings> read_settings(const std::string& path);
 // Returns the hosts in `set` with the port of `usual`, or `usual` itself if `set` is empty.
 ListenAddresses listen_addresses(const std::vector<std::string>& set, const topology::Address& usual);
 
-struct ClusterPortAddresses {
+struct PortAddresses {
   ListenAddresses listen;
   topology::Address announced;
 };
 // Fails with Errc::invalid if the settings give the node `self` no usable port or address.
-Result<ClusterPortAddresses> addresses_of(const Settings::ClusterPort& set, const Settings::Listen& listen,
-                                          const topology::Node& self);
+Result<PortAddresses> addresses_of(const Settings::ClusterPort& set, const Settings::Listen& listen,
+                                   const topology::Node& self);
+// A port without a section has no listen addresses, and the announced port 0.
+struct SentinelAddresses {
+  PortAddresses sentinel, replica;
+};
+// Fails like addresses_of(), and also if two of the node's Redis ports are equal.
+Result<SentinelAddresses> sentinel_addresses_of(const Settings& settings, const Settings::Listen& listen,
+                                                const topology::Node& self);
 
 // Which web pages may call the HTTP port of the node `self`.
 http::Sites sites_of(const Settings& settings, const topology::Topology& cluster, const topology::Node& self);

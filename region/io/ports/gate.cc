@@ -89,7 +89,8 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
       arg::MayCount::set(accepted.request, false);
     operates = need_of(accepted.request) == Need::operate;
     if (!RespServer::is_own(accepted.client) && comes)
-      comes = resp::check_command_rules(*access_, accepted.who, accepted.request);
+      comes = resp::check_command_rules(*access_, accepted.who, accepted.request,
+                                        HttpServer::is_own(accepted.client));
   }
   auto admitted = comes ? access_->admit(accepted.who, accepted.request) : Result<Admitted>(comes.error());
   if (has_trait(op, op_table::kAudited) && admitted && auditor_)

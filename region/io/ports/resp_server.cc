@@ -52,8 +52,8 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
     peer.connection.stop();
     took(peer);
   };
-  node_.note_refused = [this](const resp::Session& session, const char* command) {
-    note_refused(session, command);
+  node_.note_refused = [this](const resp::Session& session, BytesView command, const resp::Denial& denial) {
+    note_refused(session, command, denial);
   };
   node_.note_split = [this](const char* command) {
     log_.write(log_.split_transaction, now_, "transaction is not atomic on one key",
@@ -104,12 +104,15 @@ RespPeer* RespServer::welcome(int fd, const std::string& from, std::unique_ptr<T
   }
   set_client_socket_options(fd);
   const std::string local = local_address(fd);
-  const bool is_cluster_port = node_.slot_map && local.ends_with(":" + std::to_string(node_.cluster_port));
-  has_had_cluster_clients_ |= is_cluster_port;
+  const auto is_at = [&](uint16_t port) { return port != 0 && local.ends_with(":" + std::to_string(port)); };
+  resp::Endpoint endpoint{from, local, fd, stream != nullptr, 0, node_.slot_map && is_at(node_.cluster_port)};
+  if (is_at(node_.replica_port)) endpoint.role = resp::Role::replica;
+  if (is_at(node_.sentinel_port)) endpoint.role = resp::Role::sentinel;
+  endpoint.admits_anybody = endpoint.role == resp::Role::sentinel && node_.sentinel_admits_anybody;
+  has_had_cluster_clients_ |= endpoint.is_cluster_port;
   Peer& peer = peers_.add(fd, [&](const Name& name) {
-    return resp::Connection(++counted_.connections,
-                            {from, local, fd, stream != nullptr, name.packed(), is_cluster_port}, node_,
-                            random_, limits_.connection);
+    endpoint.handle = name.packed();
+    return resp::Connection(++counted_.connections, std::move(endpoint), node_, random_, limits_.connection);
   });
   peer.heard = peer.wrote = now_;
   peer.begun = stream != nullptr;
@@ -331,17 +334,17 @@ void RespServer::tick(Instant now) {
   now_ = now;
   if (!slowed_.empty()) resume_slowed(now);
   if (pipelines_until_) stop_finished_pipelines();
-  if (node_.sentinel != nullptr && node_.sentinel->map().has_changed)
-    for (const pubsub::Message& message : node_.sentinel->take_switches(*node_.subscriptions))
-      deliver(message);
+  if (node_.sentinel != nullptr && node_.sentinel->map().has_changed) announce_sentinel_events();
   if (now < next_tick_) return;
   next_tick_ = now + kTick;
   counted_.commands_a_second = counted_.commands - std::exchange(commands_before_, counted_.commands);
   if (!accepting_) watch_listener();
-  const bool dismisses = node_.sentinel != nullptr && node_.sentinel->take_dismissal();
+  using Dismissal = resp::Sentinel::Dismissal;
+  const Dismissal dismissal = node_.sentinel != nullptr ? node_.sentinel->take_dismissal() : Dismissal::none;
   for (const auto& peer : peers_) {
     if (peer == nullptr) continue;
-    if (dismisses && peer->is_open() && node_.sentinel->is_dismissed(peer->connection.session()))
+    if (dismissal != Dismissal::none && peer->is_open() &&
+        node_.sentinel->is_dismissed(peer->connection.session(), dismissal))
       peer->connection.stop();
     peer->connection.tick(now, peer->asked);
     took(*peer);

@@ -52,7 +52,7 @@ struct RespLimits {
 
 class RespServer {
  public:
-  // Returns Errc::io if an address cannot be bound. `addresses` includes those of the cluster port.
+  // Returns Errc::io if an address cannot be bound. `addresses` includes those of all Redis ports.
   static Result<std::unique_ptr<RespServer>> open(const ListenAddresses& addresses, resp::Node&& node,
                                                   uint64_t seed, const RespLimits& limits, EventLog& log);
 
@@ -91,7 +91,7 @@ class RespServer {
   Status relay(const ClientServer::Accepted& accepted, Instant now);
   std::vector<node::ClientReply> take_relayed_replies() { return std::exchange(relayed_replies_, {}); }
   // Gives the message to its subscribers, and disconnects subscribers that have too many unread messages.
-  void deliver(const pubsub::Message& message);
+  void deliver(const pubsub::Message& message) { deliver(message, *node_.subscriptions); }
   // Sends the waiting output, and begins the next round of requests.
   void flush(Instant now);
   // Resumes connections whose wait for a rate limit is over. Once a second, it also ends stalled connections.
@@ -170,6 +170,8 @@ class RespServer {
   void end_relay(Peer& peer);
 
   // -- resp_subscribers.cc
+  void deliver(const pubsub::Message& message, const pubsub::Subscriptions& subscriptions);
+  void announce_sentinel_events();
   void push(Peer& peer, BytesView message);
   void wake_caches();
   void feed_monitors();
@@ -189,7 +191,7 @@ class RespServer {
   bool may_come(const resp::Endpoint& endpoint) const;
   std::string why_unwelcome(const Peer& peer) const;
   bool is_welcome(const Peer& peer);
-  void note_refused(const resp::Session& session, const char* command);
+  void note_refused(const resp::Session& session, BytesView command, const resp::Denial& denial);
   std::optional<Who> sign_in(const resp::Session& session, BytesView user, BytesView password);
 
   Listener listener_;

@@ -7,6 +7,7 @@
 
 #include "region/io/log/log_line.h"
 #include "region/io/ports/resp_server.h"
+#include "region/resp/cluster/sentinel.h"
 #include "region/resp/commands/acl_rules.h"
 #include "region/resp/dispatch/channels.h"
 
@@ -18,9 +19,9 @@ constexpr size_t kCopiedByUnreadBytes = 8;
 }  // namespace
 
 // Writing and disconnecting change the subscriptions, so the subscribers are collected first.
-void RespServer::deliver(const pubsub::Message& message) {
+void RespServer::deliver(const pubsub::Message& message, const pubsub::Subscriptions& subscriptions) {
   std::vector<std::pair<std::optional<Bytes>, std::vector<uint64_t>>> matches;
-  node_.subscriptions->topics().each_match(
+  subscriptions.topics().each_match(
       message.kind, message.channel, [&matches](const Bytes* pattern, const auto& subscribers) {
         matches.emplace_back(pattern != nullptr ? std::optional(*pattern) : std::nullopt,
                              std::vector<uint64_t>(subscribers.begin(), subscribers.end()));
@@ -41,6 +42,13 @@ void RespServer::deliver(const pubsub::Message& message) {
       copied_bytes += rendered.size();
       push(*peer, rendered);
     }
+  }
+}
+
+void RespServer::announce_sentinel_events() {
+  for (const pubsub::Message& event : node_.sentinel->take_events()) {
+    deliver(event, *node_.sentinel->subscriptions());
+    if (node_.sentinel->is_for_applications(event, *node_.subscriptions)) deliver(event);
   }
 }
 

@@ -6,6 +6,7 @@
 #include "region/io/net/client_socket.h"
 #include "region/io/ports/resp_server.h"
 #include "region/io/security/access_rules.h"
+#include "region/resp/commands/commands_client.h"
 
 namespace atolldb::region {
 
@@ -81,7 +82,9 @@ std::string RespServer::why_unwelcome(const Peer& peer) const {
   if (node_.access->knows(session.who)) return "";
   if (session.who.number != 0)
     return "the credential that authenticated this connection was removed or has expired";
-  return now_ - session.since > kSignIn ? "the client did not authenticate within 10 s" : "";
+  return now_ - session.since > kSignIn && !session.endpoint.admits_anybody
+             ? "the client did not authenticate within 10 s"
+             : "";
 }
 
 // Returns whether the connection may stay, and runs once a second. It logs dismissed clients, and clients
@@ -93,25 +96,31 @@ bool RespServer::is_welcome(const Peer& peer) {
   if (!why.empty()) {
     log_.write(log_.ended, now_, "client dismissed",
                [&] { return " client=" + session.endpoint.peer + log_field("reason", why); });
-  } else if (session.is_default && session.who == Who{}) {
+  } else if (session.is_default && session.who == Who{} && !session.endpoint.admits_anybody) {
     const auto client = [&] { return " client=" + session.endpoint.peer; };
     log_.write(log_.anonymous, now_, "a client does not sign in", client, LogLevel::info);
   }
   return why.empty();
 }
 
-void RespServer::note_refused(const resp::Session& session, const char* command) {
+// As in Redis, ACL LOG omits the commands of clients that have yet to authenticate.
+void RespServer::note_refused(const resp::Session& session, BytesView command, const resp::Denial& denial) {
+  const User* user = node_.access->user_of(session.who);
+  if (user != nullptr || session.endpoint.admits_anybody)
+    node_.acl_log->add(denial, user != nullptr ? BytesView(user->name) : BytesView(kDefaultUser),
+                       resp::describe_client(node_, session, command), node_.wall_us() / 1000);
   log_.write(log_.forbidden, now_, "command refused", [&] {
-    const User* user = node_.access->user_of(session.who);
-    return log_field("user", user != nullptr ? user->name : "") + " command=" + command +
+    return log_field("user", user != nullptr ? user->name : "") + " command=" + Bytes(command) +
            " client=" + session.endpoint.peer;
   });
 }
 
-// The log names neither the user nor the password, because people type one where the other belongs.
+// The text log names neither the user nor the password, because people type one where the other belongs.
 std::optional<Who> RespServer::sign_in(const resp::Session& session, BytesView user, BytesView password) {
   const auto who = node_.access->sign_in(user, password_secret(password));
   if (who) return who;
+  node_.acl_log->add({"auth", "toplevel", "AUTH"}, user, resp::describe_client(node_, session, "auth"),
+                     node_.wall_us() / 1000);
   log_.write(log_.wrong_password, now_, "wrong name or password",
              [&] { return " client=" + session.endpoint.peer; });
   return std::nullopt;

@@ -203,6 +203,31 @@ std::string monitor_rule_of(const User& user) {
   return kept ? kept->monitor_rule : "";
 }
 
+std::vector<std::string> server_actions_of(const User& user) {
+  if (user.redis_rules.empty()) return {};
+  auto kept = region::decode_versioned<AclRules>(kAclRulesVersion, user.redis_rules, "ACL rules");
+  return kept ? std::move(kept->server_actions) : std::vector<std::string>();
+}
+
+// Grants or revokes the server actions that a rule such as "+slowlog" or "-@admin" covers.
+void take_server_actions(AclRules& rules, BytesView rule) {
+  std::set<std::string> granted(rules.server_actions.begin(), rules.server_actions.end());
+  for (const ServerAction& action : kServerActions) {
+    if (!rules_allow_all("+" + Bytes(rule.substr(1)), action.name)) continue;
+    if (rule.starts_with('+'))
+      granted.emplace(action.name);
+    else
+      granted.erase(Bytes(action.name));
+  }
+  rules.server_actions.assign(granted.begin(), granted.end());
+}
+
+std::string take_command_rule(AclRules& rules, BytesView rule) {
+  std::string expected = add_command_rule(rules.commands, rule);
+  if (expected.empty()) take_server_actions(rules, rule);
+  return expected;
+}
+
 // The remembered rules count only while they give exactly the user's rights, so they undo no revocation.
 AclRules permissions_of(const User& user) {
   auto kept = region::decode_versioned<AclRules>(kAclRulesVersion, user.redis_rules, "ACL rules");
@@ -234,6 +259,7 @@ AclRules acl_rules_of(const User& user) {
   rules.monitor_rule = monitor_rule_of(user);
   if (rules.monitor_rule == (rules.commands == kEveryCommand ? kDeniesMonitor : kGrantsMonitor))
     rules.commands += " " + rules.monitor_rule;
+  rules.server_actions = server_actions_of(user);
   rules.on = !user.disabled;
   rules.secrets = user.secrets;
   rules.no_password = std::erase(rules.secrets, kNoSecret) > 0;
@@ -246,7 +272,7 @@ std::string take_administration(User& user, std::string_view rule) {
   if (rule == "-acl") user.manages_users = user.backs_up_users = false;
   if (is_among(rule, {"-@admin", "-@all", "nocommands", "reset"}))
     for (const region::UserRight& right : region::kUserRights) user.*right.member = false;
-  const bool names_action = rule.starts_with("+acl|");
+  const bool names_action = rule.starts_with("+acl|") && rule != "+acl|log";
   const Subcommand* action = names_action ? find_subcommand(acl_commands().front(), rule.substr(5)) : nullptr;
   if (rule == "+@admin" || (names_action && (action == nullptr || (action->flags & kEveryUser) == 0)))
     return "+acl, which allows managing users; `atoll access add --may` grants the other permissions";
@@ -286,7 +312,12 @@ std::string redis_glob_of(const KeyPattern& pattern) {
 std::string command_rules_of(const AclRules& rules, const User& user) {
   std::string out = rules.commands;
   constexpr std::string_view kRule = " +acl";
-  if (user.commands.empty()) return user.manages_users ? out.append(kRule) : out;
+  if (user.commands.empty()) {
+    if (user.manages_users) out.append(kRule);
+    for (const std::string& name : rules.server_actions)
+      if (!rules_allow_all(out, name)) out.append(" +").append(name);
+    return out;
+  }
   const size_t at = (out + " ").find(" +acl ");
   if (at != std::string::npos) return user.manages_users ? out : out.erase(at, kRule.size());
   return user.manages_users && out.starts_with(kEveryCommand)
@@ -319,6 +350,35 @@ std::string settle_commands(AclRules& rules, bool keeps_keyless, bool is_upgrade
 }
 
 }  // namespace
+
+bool may_run_on_server(const region::Access& access, region::Who who, BytesView name) {
+  const auto* action = std::ranges::find(kServerActions, name, &ServerAction::name);
+  ensure(action != kServerActions.end(), "the name is that of a server action");
+  if (access.may(who, action->need)) return true;
+  const User* user = access.user_of(who);
+  return user != nullptr && rules_allow_all(user->commands, name) &&
+         (rules_name(user->commands, *action) || std::ranges::count(server_actions_of(*user), name) > 0);
+}
+
+void set_server_actions(User& user, std::vector<std::string> names) {
+  if (names == server_actions_of(user)) return;
+  AclRules rules = permissions_of(user);
+  rules.monitor_rule = monitor_rule_of(user);
+  rules.server_actions = std::move(names);
+  user.redis_rules = region::encode_versioned(kAclRulesVersion, rules);
+}
+
+bool name_server_actions(User& user) {
+  const std::vector<std::string> names = server_actions_of(user);
+  user.redis_rules.clear();
+  if (names.empty()) return true;
+  if (user.commands.empty() && names.size() == kServerActions.size()) return false;
+  std::string text = as_one_list(user.commands);
+  for (const std::string& name : names) text.append(" +").append(name);
+  const Result<std::string> list = parse_command_rules(text);
+  if (list) user.commands = *list;
+  return static_cast<bool>(list);
+}
 
 bool may_monitor(const region::Access& access, region::Who who) {
   if (!access.may(who, region::Need::all_read) || !may_select(access, who)) return false;
@@ -356,9 +416,9 @@ std::string take_acl_rule(AclRules& rules, std::string_view word, const Password
   else if (rule == "reset")
     rules = AclRules{rules.name};
   else if (rule == "allcommands" || rule == "nocommands")
-    rules.commands = rule == "allcommands" ? kEveryCommand : kNoCommand;
+    return take_command_rule(rules, rule == "allcommands" ? kEveryCommand : kNoCommand);
   else if (rule.starts_with('+') || rule.starts_with('-'))
-    return grants_unknown_subcommand(rule) ? "" : add_command_rule(rules.commands, rule);
+    return grants_unknown_subcommand(rule) ? "" : take_command_rule(rules, rule);
   else
     return "a rule of Redis' ACL files that has a counterpart here";
   return "";
@@ -468,6 +528,11 @@ Result<User> with_acl_rules(User user, std::span<const BytesView> words, const P
     user.commands =
         settle_commands(rules, begins_whole_rights || (user.commands.empty() && !resets), is_upgraded);
   }
+  // Version 0.5 would forget User::redis_rules that have these.
+  if (!is_upgraded)
+    std::erase_if(rules.server_actions, [&](const std::string& name) {
+      return std::ranges::count(before.server_actions, name) == 0;
+    });
   join_repeated(rules.patterns);
   join_repeated(rules.channels);
   if (std::string why = why_inexact(rules); !why.empty()) return {Errc::invalid, std::move(why)};

@@ -34,10 +34,13 @@ struct AclRules {
   // A user who stores no rules on commands may run MONITOR if it may read all keys. Version 0.5 cannot read
   // stored rules, so this member holds "-monitor" or "+monitor" for such a user, or is empty.
   std::string monitor_rule = {};
+  // The rules have granted these entries of kServerActions. Users of earlier versions have none.
+  std::vector<std::string> server_actions = {};
   // These members are kept in User::redis_rules.
   void fields(auto& io) {
     io(patterns, channels, read, write, all, publish, subscribe);
-    io.behind(!monitor_rule.empty(), monitor_rule);
+    io.behind(!monitor_rule.empty() || !server_actions.empty(), monitor_rule);
+    io.behind(!server_actions.empty(), server_actions);
   }
 };
 
@@ -64,6 +67,13 @@ region::User user_of_acl(const AclRules& rules, std::vector<std::string>& remark
 // Unless all nodes are upgraded, the rules that version 0.5 has accepted keep their meaning of that version.
 Result<region::User> with_acl_rules(region::User user, std::span<const BytesView> words,
                                     const PasswordHash& hash, bool is_upgraded = true);
+// Returns whether a permission or a rule lets the user run the entry of kServerActions with this name.
+bool may_run_on_server(const region::Access& access, region::Who who, BytesView name);
+// Replaces the server actions that the user's ACL rules have granted.
+void set_server_actions(region::User& user, std::vector<std::string> names);
+// A users file holds only User::commands, so this names the granted server actions there. Returns false for a
+// user with +@all alone, who loses those actions instead of getting rules on commands.
+bool name_server_actions(region::User& user);
 // MONITOR needs the right to read every key of every database, and the consent of the user's rules.
 bool may_monitor(const region::Access& access, region::Who who);
 

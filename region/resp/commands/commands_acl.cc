@@ -13,19 +13,16 @@
 namespace atolldb::resp {
 namespace {
 
-// The handlers of these commands require a permission besides the rules, which ACL DRYRUN has to predict.
-constexpr std::pair<BytesView, region::Need> kFurtherNeeds[] = {
-    {"client|kill", region::Need::operate},      {"client|unblock", region::Need::all_write},
-    {"config|resetstat", region::Need::operate}, {"script|flush", region::Need::any_write},
-    {"slowlog|get", region::Need::status},       {"slowlog|len", region::Need::status},
-    {"slowlog|reset", region::Need::operate}};
-
+// The handlers of some commands require a permission besides the rules, which ACL DRYRUN has to predict. INFO
+// and CLIENT LIST only show less without that permission.
 bool has_further_permission(const region::Access& access, Action action) {
-  for (const auto& [name, need] : kFurtherNeeds)
-    if (name == action.name()) return access.may({}, need);
-  if (action.name() == "monitor") return may_monitor(access, {});
-  if (action.name() == "config|set")
-    return access.may({}, region::Need::operate) || access.may({}, region::Need::all_write);
+  const std::string name = action.name();
+  if (name == "info" || name == "client|list") return true;
+  if (name == "config|set" && access.may({}, region::Need::all_write)) return true;
+  if (std::ranges::count(kServerActions, name, &ServerAction::name) > 0)
+    return may_run_on_server(access, {}, name);
+  if (name == "monitor") return may_monitor(access, {});
+  if (name == "sentinel|failover") return access.may({}, region::Need::operate);
   return action.command != find_command("acl") || !action.is_in("admin") ||
          access.may({}, region::Need::users);
 }
@@ -167,9 +164,7 @@ std::vector<Bytes> users_named_by(const Conversation& c, BytesView action) {
 Routine manage_users(Conversation& c, const Node& node) {
   const Bytes action = lower(c.words[1]);
   if (!node.access->may(c.who, region::Need::users))
-    co_return c.reply.error(
-        Failure(ErrorCode::no_permission, "this user has no permissions to run the 'acl|" + action +
-                                              "' command, which needs the permission 'users'"));
+    co_return c.reply.error(deny(node, c.session, "acl|" + action, ", which needs the permission 'users'"));
   Request request = request_of(Op::users, {});
   request.args = users_named_by(c, action);
   const Response read = co_await c.ask(std::move(request));
@@ -190,6 +185,43 @@ Routine manage_users(Conversation& c, const Node& node) {
   c.reply.integer(static_cast<int64_t>(before->users.size() - after.users.size()));
 }
 
+// As in the slow log, a key's name needs the right to read that key.
+void write_refusal(Conversation& c, const Node& node, const AclLog::Entry& entry, uint64_t now_ms) {
+  const bool is_hidden = entry.denial.reason == "key" && !node.access->may(c.who, region::Need::users) &&
+                         !node.access->may(c.who, region::Need::read, entry.denial.object);
+  const uint64_t age_ms = now_ms - std::min(now_ms, entry.updated_ms);
+  c.reply.map(10);
+  c.reply.entry("count").integer(static_cast<int64_t>(entry.count));
+  c.reply.entry("reason").bulk(entry.denial.reason);
+  c.reply.entry("context").bulk(entry.denial.context);
+  c.reply.entry("object").bulk(is_hidden ? BytesView("(redacted)") : BytesView(entry.denial.object));
+  c.reply.entry("username").bulk(BytesView(entry.user));
+  c.reply.entry("age-seconds")
+      .real(std::to_string(age_ms / 1000) + "." + std::to_string(1000 + age_ms % 1000).substr(1));
+  c.reply.entry("client-info").bulk(BytesView(entry.client));
+  c.reply.entry("entry-id").integer(static_cast<int64_t>(entry.id));
+  c.reply.entry("timestamp-created").integer(static_cast<int64_t>(entry.created_ms));
+  c.reply.entry("timestamp-last-updated").integer(static_cast<int64_t>(entry.updated_ms));
+}
+
+Routine list_refusals(Conversation& c, const Node& node) {
+  constexpr int64_t kEntriesDefault = 10;
+  if (!may_run_on_server(*node.access, c.who, "acl|log"))
+    co_return c.reply.error(deny(node, c.session, "acl|log"));
+  if (c.words.size() > 3) co_return c.reply.error(wrong_arity("acl|log"));
+  if (c.words.size() == 3 && equals(c.words[2], "reset")) {
+    node.acl_log->clear();
+    co_return c.reply.ok();
+  }
+  const auto wanted = c.words.size() == 3 ? parse_number(c.words[2]) : kEntriesDefault;
+  if (!wanted) co_return c.reply.error(kNotANumber);
+  const auto& entries = node.acl_log->entries();
+  const auto shown = static_cast<size_t>(std::clamp<int64_t>(*wanted, 0, std::ssize(entries)));
+  const uint64_t now_ms = node.wall_us() / 1000;
+  c.reply.array(shown);
+  for (size_t i = 0; i < shown; ++i) write_refusal(c, node, entries[i], now_ms);
+}
+
 Routine answer_any_user(Conversation& c, const Node& node) {
   if (equals(c.words[1], "cat")) co_return list_category(c);
   if (equals(c.words[1], "genpass")) co_return generate_password(c, node);
@@ -199,6 +231,7 @@ Routine answer_any_user(Conversation& c, const Node& node) {
 }
 
 Routine run_acl(Conversation& c, const Node& node) {
+  if (equals(c.words[1], "log")) return list_refusals(c, node);
   const Subcommand* action = find_subcommand(acl_commands().front(), c.words[1]);
   const bool is_for_any_user = action == &kHelp || (action != nullptr && (action->flags & kEveryUser) != 0);
   return is_for_any_user ? answer_any_user(c, node) : manage_users(c, node);
@@ -211,6 +244,7 @@ constexpr Subcommand kOfAcl[] = {{"whoami", 2, "", nullptr, kEveryUser},
                                  {"genpass", -2, "[<bits>]", nullptr, kEveryUser},
                                  {"getuser", 3, "<user>", nullptr},
                                  {"list", 2, "", nullptr},
+                                 {"log", -2, "[<count> | RESET]", nullptr},
                                  {"save", 2, "", nullptr},
                                  {"setuser", -3, "<user> [<rule> ...]", nullptr},
                                  {"users", 2, "", nullptr}};

@@ -1,5 +1,7 @@
 // CLIENT sets and shows a connection's attributes, and MONITOR shows the commands of all connections.
 
+#include "region/resp/commands/commands_client.h"
+
 #include <algorithm>
 #include <map>
 #include <set>
@@ -7,6 +9,7 @@
 #include "region/resp/commands/acl_rules.h"
 #include "region/resp/commands/commands_tracking.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
 
 namespace atolldb::resp {
@@ -46,23 +49,15 @@ const char* implied_command(const Session& session) {
 }
 
 // Returns the fields of Redis 7.4 in their order.
-std::string describe(const Call& call, const ClientState& client) {
+std::string client_fields(const Node& node, const ClientState& client, BytesView command,
+                          size_t command_bytes, size_t argument_bytes) {
   const Session& session = *client.session;
-  const bool asks = &session == &call.session;
-  size_t argument_bytes = 0, command_bytes = client.input_bytes;
-  if (asks) {
-    command_bytes = 3 + std::to_string(call.words.size()).size();
-    for (const BytesView word : call.words) {
-      argument_bytes += word.size();
-      command_bytes += 5 + std::to_string(word.size()).size() + word.size();
-    }
-  }
   std::string out;
   const auto field = [&](const char* name, const std::string& value) {
     out += (out.empty() ? "" : " ") + std::string(name) + "=" + value;
   };
-  const Duration age = call.node.statistics->now() - session.since;
-  const std::string flags = std::string(call.node.monitors.contains(session.endpoint.handle) ? "O" : "") +
+  const Duration age = node.statistics->now() - session.since;
+  const std::string flags = std::string(node.monitors.contains(session.endpoint.handle) ? "O" : "") +
                             (session.subscriber ? "P" : "") + (session.queued ? "x" : "") +
                             tracking_flags_of(session);
   field("id", std::to_string(session.id));
@@ -85,15 +80,27 @@ std::string describe(const Call& call, const ClientState& client) {
   out += " multi-mem=0 rbs=0 rbp=0 obl=0 oll=0";
   field("omem", std::to_string(client.output_bytes));
   field("tot-mem", std::to_string(command_bytes + argument_bytes + client.output_bytes));
-  const region::User* user = call.node.access->user_of(session.who);
+  const region::User* user = node.access->user_of(session.who);
   field("events", "r");
-  field("cmd", asks ? "client|" + lower(call.words[1]) : implied_command(session));
+  field("cmd", Bytes(command));
   field("user", user != nullptr ? user->name : region::kDefaultUser);
   field("redir", std::to_string(redirect_id_of(session)));
   field("resp", std::to_string(static_cast<int>(session.protocol)));
   field("lib-name", session.lib_name);
   field("lib-ver", session.lib_version);
-  return out + "\n";
+  return out;
+}
+
+std::string describe(const Call& call, const ClientState& client) {
+  if (client.session != &call.session)
+    return client_fields(call.node, client, implied_command(*client.session), client.input_bytes, 0) + "\n";
+  size_t argument_bytes = 0, command_bytes = 3 + std::to_string(call.words.size()).size();
+  for (const BytesView word : call.words) {
+    argument_bytes += word.size();
+    command_bytes += 5 + std::to_string(word.size()).size() + word.size();
+  }
+  return client_fields(call.node, client, "client|" + lower(call.words[1]), command_bytes, argument_bytes) +
+         "\n";
 }
 
 void info(Call& call) { call.reply.verbatim(describe(call, {&call.session, {}, 0, 0})); }
@@ -119,7 +126,7 @@ void list_clients(Call& call) {
     ids.insert(static_cast<uint64_t>(*number));
   }
   const region::Access& access = *call.node.access;
-  const bool sees_all = access.may(call.session.who, region::Need::status);
+  const bool sees_all = may_run_on_server(access, call.session.who, "client|list");
   std::string out;
   for (const ClientState& client : call.node.clients()) {
     const Session& session = *client.session;
@@ -154,9 +161,8 @@ Result<bool> passes_filter(const Call& call, const Session& session, BytesView n
 }
 
 void kill_clients(Call& call) {
-  if (!call.node.access->may(call.session.who, region::Need::operate))
-    return call.reply.error(
-        Failure(ErrorCode::no_permission, "this user has no permissions to run the 'client|kill' command"));
+  if (!may_run_on_server(*call.node.access, call.session.who, "client|kill"))
+    return call.reply.error(deny(call.node, &call.session, "client|kill"));
   const bool is_old_form = call.words.size() == 3;
   if (!is_old_form && call.words.size() % 2 != 0) return call.reply.error(kSyntax);
   std::map<Bytes, BytesView> filters{{"skipme", is_old_form ? "no" : "yes"}};
@@ -206,11 +212,9 @@ void on_or_off(Call& call) {
   return known ? call.reply.ok() : call.reply.error(kSyntax);
 }
 
-// It concerns a connection of any user, so it needs the right to write all keys.
 void unblock(Call& call) {
-  if (!call.node.access->may(call.session.who, region::Need::all_write))
-    return call.reply.error(Failure(ErrorCode::no_permission,
-                                    "this user has no permissions to run the 'client|unblock' command"));
+  if (!may_run_on_server(*call.node.access, call.session.who, "client|unblock"))
+    return call.reply.error(deny(call.node, &call.session, "client|unblock"));
   if (call.words.size() > 4) return call.reply.error(kSyntax);
   const bool with_error = call.words.size() == 4 && !equals(call.words[3], "timeout");
   if (with_error && !equals(call.words[3], "error"))
@@ -223,9 +227,8 @@ void unblock(Call& call) {
 
 void begin_monitoring(Call& call) {
   if (!may_monitor(*call.node.access, call.session.who))
-    return call.reply.error(Failure(ErrorCode::no_permission,
-                                    "this user has no permissions to run the 'monitor' command, which needs "
-                                    "+monitor, +select and the right to read all keys"));
+    return call.reply.error(deny(call.node, &call.session, "monitor",
+                                 ", which needs +monitor, +select and the right to read all keys"));
   Monitors& monitors = call.node.monitors;
   if (monitors.size() == Monitor::kCountMax && !monitors.contains(call.session.endpoint.handle))
     return call.reply.error(Failure(
@@ -264,6 +267,10 @@ constexpr Command kClientCommands[] = {
 };
 
 }  // namespace
+
+std::string describe_client(const Node& node, const Session& session, BytesView command) {
+  return client_fields(node, {&session, {}, 0, 0}, command, 0, 0);
+}
 
 std::span<const Command> client_commands() { return kClientCommands; }
 

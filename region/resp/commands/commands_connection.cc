@@ -1,5 +1,6 @@
 // The commands that manage the connection, such as PING, AUTH and HELLO.
 
+#include "region/resp/cluster/sentinel_commands.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/rights.h"
@@ -65,13 +66,17 @@ constexpr const char* kHelloFirst =
     "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the "
     "same time";
 
-// If no users are configured, only the user "default" exists, and needs no password.
+// If no users are configured, only the user "default" exists, and needs no password. A Sentinel port that
+// needs no password ignores a wrong password, but checks only one guess of each connection.
 bool sign_in(Call& call, BytesView user, BytesView password) {
+  if (call.session.has_guessed) return true;
   if (call.node.access->is_open()) {
+    if (call.session.endpoint.role == Role::sentinel) return true;
     if (user != region::kDefaultUser) call.reply.error(kWrongPassword);
     return user == region::kDefaultUser;
   }
   const auto who = call.node.sign_in(call.session, user, password);
+  if (!who && call.session.endpoint.admits_anybody) return call.session.has_guessed = true;
   call.refused = !who;
   if (!who) return false;
   if (const auto refusal = take_seat(*call.node.access, *who, call.session)) {
@@ -84,7 +89,8 @@ bool sign_in(Call& call, BytesView user, BytesView password) {
 
 void auth(Call& call) {
   if (call.words.size() > 3) return call.reply.error(kSyntax);
-  if (call.words.size() == 2 && call.node.access->is_open()) return call.reply.error(kNoPassword);
+  if (call.words.size() == 2 && call.node.access->is_open() && call.session.endpoint.role != Role::sentinel)
+    return call.reply.error(kNoPassword);
   const BytesView user = call.words.size() == 2 ? BytesView(region::kDefaultUser) : call.words[1];
   if (!sign_in(call, user, call.words.back())) return;
   call.reply.ok();
@@ -112,18 +118,20 @@ void hello(Call& call) {
     }
   }
   if (user && !sign_in(call, user->first, user->second)) return;
-  if (!call.node.access->knows(call.session.who))
+  if (!call.node.access->knows(call.session.who) && !call.session.endpoint.admits_anybody)
     return call.reply.error(Failure(ErrorCode::no_auth, kHelloFirst));
   if (name) call.session.name = *name;
   call.session.protocol = protocol;
   call.reply.set_protocol(protocol);
-  call.reply.map(7);
+  const ShownPort port = shown_port(call.node, &call.session);
+  const bool has_role = call.session.endpoint.role != Role::sentinel;
+  call.reply.map(has_role ? 7 : 6);
   call.reply.entry("server").bulk(BytesView("redis"));
   call.reply.entry("version").bulk(BytesView(kRedisVersion));
   call.reply.entry("proto").integer(static_cast<int64_t>(protocol));
   call.reply.entry("id").integer(static_cast<int64_t>(call.session.id));
-  call.reply.entry("mode").bulk(BytesView(call.session.endpoint.is_cluster_port ? "cluster" : "standalone"));
-  call.reply.entry("role").bulk(BytesView("master"));
+  call.reply.entry("mode").bulk(port.mode);
+  if (has_role) call.reply.entry("role").bulk(BytesView(port.primary ? "replica" : "master"));
   call.reply.entry("modules").array(0);
   if (user) end_forbidden_subscriptions(call);
 }

@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "region/resp/cluster/sentinel.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -36,8 +37,10 @@ void drop_names(Session& session, pubsub::Kind kind, const std::vector<BytesView
 template <pubsub::Kind kKind>
 Routine subscribe(Conversation& c, const Node& node) {
   Session& session = *c.session;
+  const bool is_sentinel = session.endpoint.role == Role::sentinel;
   if (!session.subscriber)
-    session.subscriber = std::make_unique<Subscriber>(node.subscriptions, session.endpoint.handle);
+    session.subscriber = std::make_unique<Subscriber>(
+        is_sentinel ? node.sentinel->subscriptions() : node.subscriptions, session.endpoint.handle);
   std::vector<BytesView> added;
   std::vector<int64_t> counts;
   for (const Bytes& name : c.words.from(1)) {
@@ -50,13 +53,15 @@ Routine subscribe(Conversation& c, const Node& node) {
     if (*is_new) added.emplace_back(name);
     counts.push_back(session.subscriber->count(kKind));
   }
-  session.subscriber->is_confirming = true;
-  Request request = request_of(Op::announce, BytesView());
-  const Response announced = co_await c.ask(std::move(request));
-  if (session.subscriber) session.subscriber->is_confirming = false;
-  if (c.failed(announced)) {
-    drop_names(session, kKind, added);
-    co_return;
+  if (!is_sentinel) {  // A Sentinel's messages come only from its own node.
+    session.subscriber->is_confirming = true;
+    Request request = request_of(Op::announce, BytesView());
+    const Response announced = co_await c.ask(std::move(request));
+    if (session.subscriber) session.subscriber->is_confirming = false;
+    if (c.failed(announced)) {
+      drop_names(session, kKind, added);
+      co_return;
+    }
   }
   for (size_t i = 0; i < counts.size(); ++i) confirm_subscription(c, c.words[i + 1], counts[i]);
 }
@@ -81,6 +86,7 @@ Routine unsubscribe(Conversation& c, const Node& /*node*/) {
   }
   if (subscriptions_left(subscriber, kKind) == before) co_return;
   if (subscriber->empty()) session.subscriber.reset();
+  if (session.endpoint.role == Role::sentinel) co_return;
   Request request = request_of(Op::announce, BytesView());
   co_await c.ask(std::move(request));
 }

@@ -2,8 +2,10 @@
 
 #include "region/request/arguments.h"
 #include "region/request/request_script.h"
+#include "region/resp/commands/acl_rules.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/script_call.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/protocol/script_digest.h"
@@ -114,6 +116,8 @@ Routine eval(Conversation& c, const Node& node) {
   if (is_new && ran.outcome == region::Outcome::done && !ran.found) node.scripts->forget(digest);
   if (std::vector<Request> requests = publications_of(c, ran); !requests.empty())
     co_await c.ask_all(std::move(requests));
+  if (c.session != nullptr && ran.value.starts_with('-'))
+    note_script_error(node, *c.session, lower(c.words[0]), ran.value);
   pass_on_reply(c, std::move(ran));
 }
 
@@ -143,12 +147,13 @@ Routine scripts_exist(Conversation& c, const Node& node) {
   for (const Bytes& digest : digests) c.reply.integer(node.scripts->find(lower(digest)) != nullptr ? 1 : 0);
 }
 
-Routine forget_scripts(Conversation& c) {
+Routine forget_scripts(Conversation& c, const Node& node) {
   if (c.words.size() > 3 ||
       (c.words.size() == 3 && !equals(c.words[2], "sync") && !equals(c.words[2], "async"))) {
     c.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
     co_return;
   }
+  if (may_run_on_server(*node.access, c.who, "script|flush")) c.who = region::kNodeItself;
   const Response done = co_await c.ask(request_of(Op::forget_scripts, {}));
   if (!c.failed(done)) c.reply.ok();
 }
@@ -165,7 +170,7 @@ Routine kill_or_help(Conversation& c) {
 Routine about_scripts(Conversation& c, const Node& node) {
   if (equals(c.words[1], "load")) return load_script(c, node);
   if (equals(c.words[1], "exists")) return scripts_exist(c, node);
-  return equals(c.words[1], "flush") ? forget_scripts(c) : kill_or_help(c);
+  return equals(c.words[1], "flush") ? forget_scripts(c, node) : kill_or_help(c);
 }
 
 constexpr Subcommand kOfScript[] = {{"exists", -3, "<sha1> ...", nullptr},

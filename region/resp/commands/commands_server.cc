@@ -4,11 +4,14 @@
 #include <array>
 #include <bit>
 
+#include "region/resp/cluster/sentinel_commands.h"
+#include "region/resp/commands/acl_rules.h"
 #include "region/resp/commands/commands_slowlog.h"
 #include "region/resp/dispatch/command_rules.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/info.h"
 #include "region/resp/dispatch/key_walk.h"
+#include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/scan.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/services/pubsub/key_events.h"
@@ -224,8 +227,8 @@ Routine info(Conversation& c, const Node& node) {
   wanted.args.emplace_back("keys");
   Response status = co_await c.ask(std::move(wanted));
   if (c.failed(status)) co_return;
-  if (!node.access->may(who, region::Need::status)) {
-    c.reply.verbatim(short_info(status, node.access->knows(who), is_at_cluster_port(c)));
+  if (!may_run_on_server(*node.access, who, "info")) {
+    c.reply.verbatim(short_info(status, node.access->knows(who), shown_port(node, c.session)));
     co_return;
   }
   std::vector<Bytes> sections;
@@ -242,7 +245,7 @@ Routine info(Conversation& c, const Node& node) {
     if (c.failed(page)) co_return;
     status.values[database] = std::to_string(partition.estimate_keys(page));
   }
-  c.reply.verbatim(info_text(node, status, sections, c.database, is_at_cluster_port(c)));
+  c.reply.verbatim(info_text(node, status, sections, c.database, shown_port(node, c.session)));
 }
 
 // Returns the settings that programs check before they trust a Redis server, as the topology implies them.
@@ -306,7 +309,7 @@ Routine set_settings(Conversation& c, const Node& node) {
   const region::Who who = std::exchange(c.who, region::kNodeItself);
   // Any user may ask for the value that is set already, as programs do whenever they start.
   const bool may_change =
-      node.access->may(who, region::Need::operate) || node.access->may(who, region::Need::all_write);
+      may_run_on_server(*node.access, who, "config|set") || node.access->may(who, region::Need::all_write);
   Request request = request_of(may_change ? Op::set_event_flags : Op::event_flags, {});
   if (may_change) request.value = wanted->letters();
   const Response response = co_await c.ask(std::move(request));
@@ -320,9 +323,8 @@ Routine set_settings(Conversation& c, const Node& node) {
 }
 
 Routine reset_statistics(Conversation& c, const Node& node) {
-  if (!node.access->may(c.who, region::Need::operate))
-    co_return c.reply.error(Failure(ErrorCode::no_permission,
-                                    "this user has no permissions to run the 'config|resetstat' command"));
+  if (!may_run_on_server(*node.access, c.who, "config|resetstat"))
+    co_return c.reply.error(deny(node, c.session, "config|resetstat"));
   node.statistics->reset();
   node.statistics->commands_before_reset = node.figures().commands;
   c.reply.ok();
@@ -347,8 +349,17 @@ void time(Call& call) {
   call.reply.bulk(std::to_string(now % 1'000'000));
 }
 
-// Every node accepts writes, and has no replicas in the sense of Redis.
+// Every node accepts writes, and has no replicas in the sense of Redis. Only the replica port claims to be a
+// replica, because Sentinel clients check that before they read.
 void role(Call& call) {
+  if (const ShownPort port = shown_port(call.node, &call.session); port.primary) {
+    call.reply.array(5);
+    call.reply.bulk(BytesView("slave"));
+    call.reply.bulk(BytesView(port.primary->host));
+    call.reply.integer(port.primary->port);
+    call.reply.bulk(BytesView(port.is_linked ? "connected" : "connect"));
+    return call.reply.integer(0);
+  }
   call.reply.array(3);
   call.reply.bulk(BytesView("master"));
   call.reply.integer(0);

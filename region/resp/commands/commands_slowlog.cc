@@ -1,6 +1,8 @@
 #include "region/resp/commands/commands_slowlog.h"
 
+#include "region/resp/commands/acl_rules.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/services/slow/slow_log.h"
 
@@ -17,10 +19,10 @@ constexpr SlowlogParameter kSlowlogParameters[] = {
     {"slowlog-max-len", &slow::Limits::entries_max, 0, slow::Limits::kEntriesMost}};
 
 // Returns nullptr after it has replied with an error.
-slow::SlowLog* admit_to_slowlog(Call& call, region::Need need) {
-  if (!call.node.access->may(call.session.who, need))
-    call.reply.error(Failure(ErrorCode::no_permission, "this user has no permissions to run the 'slowlog|" +
-                                                           lower(call.words[1]) + "' command"));
+slow::SlowLog* admit_to_slowlog(Call& call) {
+  const Bytes action = "slowlog|" + lower(call.words[1]);
+  if (!may_run_on_server(*call.node.access, call.session.who, action))
+    call.reply.error(deny(call.node, &call.session, action));
   else if (call.node.slow_log == nullptr)
     call.reply.error("ERR the slow log cannot be used here");
   else
@@ -49,7 +51,7 @@ void write_slow_entry(Call& call, const slow::Entry& entry) {
 
 void get_slowlog(Call& call) {
   constexpr int64_t kEntriesDefault = 10;
-  const slow::SlowLog* log = admit_to_slowlog(call, region::Need::status);
+  const slow::SlowLog* log = admit_to_slowlog(call);
   if (log == nullptr) return;
   if (call.words.size() > 3) return call.reply.error(wrong_arity("slowlog|get"));
   const auto wanted = call.words.size() == 3 ? parse_number(call.words[2]) : kEntriesDefault;
@@ -60,12 +62,11 @@ void get_slowlog(Call& call) {
 }
 
 void count_slowlog(Call& call) {
-  if (const slow::SlowLog* log = admit_to_slowlog(call, region::Need::status))
-    call.reply.integer(std::ssize(log->entries()));
+  if (const slow::SlowLog* log = admit_to_slowlog(call)) call.reply.integer(std::ssize(log->entries()));
 }
 
 void reset_slowlog(Call& call) {
-  slow::SlowLog* log = admit_to_slowlog(call, region::Need::operate);
+  slow::SlowLog* log = admit_to_slowlog(call);
   if (log == nullptr) return;
   log->clear();
   call.reply.ok();
@@ -101,7 +102,7 @@ bool try_set_slowlog_parameters(Conversation& c, const Node& node) {
       c.reply.error("ERR CONFIG SET of '" + Bytes(named->name) + "' failed: " + why);
       return true;
     };
-    if (!node.access->may(c.who, region::Need::operate))
+    if (!may_run_on_server(*node.access, c.who, "config|set"))
       return refuse("a change needs the permission 'operate'");
     const auto value = parse_number(c.words[i + 1]);
     if (!value || *value < named->least || *value > named->most)

@@ -28,7 +28,7 @@ std::optional<std::string> why_not_executed(const Call& call) {
   if (call.session.queued->is_refused()) return "EXECABORT Transaction discarded because of previous errors.";
   if (call.node.access->is_open()) return std::nullopt;
   for (const QueuedCommand& queued : call.session.queued->commands())
-    if (const auto fault = why_forbidden(call.node, call.session.who, *queued.command, queued.views()))
+    if (const auto fault = check_rights(call.node, call.session, *queued.command, queued.views()))
       return "EXECABORT Transaction discarded because of: " + fault->text;
   return std::nullopt;
 }

@@ -21,7 +21,6 @@ constexpr NotOffered kNotOffered[] = {
     {"latency commandlog ", "use SLOWLOG, or the latency statistics at /metrics on the HTTP port"},
     // These are unsupported subcommands of supported commands.
     {"acl|load ", "nodes read no ACL file; use atoll access import"},
-    {"acl|log ", "each node logs refused commands and failed authentications"},
     {"client|pause client|unpause ", "a failover does not need clients to pause"},
     {"cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports "
      "cluster|delslots "

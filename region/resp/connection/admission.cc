@@ -147,10 +147,7 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
   if (!takes(command->arity, words.size())) return reject(wrong_arity(command->name));
   if (const auto fault = subcommand_fault(*command, words)) return reject(*fault);
   if (const auto fault = unfit_key(*command, words, session.database, &node_)) return reject(*fault);
-  if (const auto fault = why_forbidden(node_, session.who, *command, words)) {
-    node_.note_refused(session, command->name);
-    return reject(*fault);
-  }
+  if (const auto fault = check_rights(node_, session, *command, words)) return reject(*fault);
   if (session.queued && command->keys.empty() && command->has(Command::kMutes | Command::kTracks, words))
     return reject(
         Failure(ErrorCode::not_offered,

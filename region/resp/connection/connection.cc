@@ -3,11 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/resp/cluster/sentinel_commands.h"
+
 namespace atolldb::resp {
 
 namespace {
 // Before authentication, a command may only be as large as AUTH and HELLO need.
 constexpr ParserLimits kBeforeSignIn{10, 16U << 10, 16U << 10, 160U << 10};
+// Libraries subscribe to a Sentinel's channels with one command.
+constexpr ParserLimits kAtOpenSentinel{64, 16U << 10, 16U << 10, 160U << 10};
 }  // namespace
 
 // If the user is at its limit of connections, the error is sent in reply to the first command.
@@ -86,7 +90,9 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
   const uint64_t first_at = pipeline_.received() - bytes.size();
   while ((!closing() || read_ahead.covers(first_at + begun)) && !blocked()) {
     if (!node_.access->is_open())
-      parser.set_limits(pipeline_.is_known() ? pipeline_.replies().limits().parser : kBeforeSignIn);
+      parser.set_limits(pipeline_.is_known()                ? pipeline_.replies().limits().parser
+                        : session().endpoint.admits_anybody ? kAtOpenSentinel
+                                                            : kBeforeSignIn);
     const Parsed parsed = parser.parse(bytes.substr(begun));
     if (parsed == Parsed::incomplete) {
       begun += parser.pass_over();
@@ -107,7 +113,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
       Admission::apply_reply_mode(find_command(parser.words().front()), parser.words(), pipeline_);
       pipeline_.refuse(Failure(ErrorCode::unavailable, "not carried out, because this node is stopping"));
     } else if (const std::vector<BytesView>& words = parser.words(); !words.empty()) {
-      const Command* command = find_command(words.front());
+      const Command* command = find_command_of(session(), words.front());
       const bool waits = admission_.await_earlier(command, words, pipeline_) ||
                          (session().tracking && caching_.await_earlier(command, words, pipeline_, asked));
       const uint64_t at = first_at + begun;

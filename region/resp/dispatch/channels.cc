@@ -25,7 +25,7 @@ bool may_use_channels(const region::Access& access, region::Who who, const Comma
 }
 
 bool may_stay_subscribed(const region::Access& access, const Session& session) {
-  if (!session.subscriber) return true;
+  if (!session.subscriber || session.endpoint.role == Role::sentinel) return true;
   for (const pubsub::Kind kind : pubsub::kKinds)
     for (const Bytes& name : session.subscriber->names(kind))
       if (!access.may_subscribe(session.who, name, kind == pubsub::Kind::pattern)) return false;
@@ -34,7 +34,7 @@ bool may_stay_subscribed(const region::Access& access, const Session& session) {
 
 void end_forbidden_subscriptions(Call& call) {
   Subscriber* subscriber = call.session.subscriber.get();
-  if (subscriber == nullptr) return;
+  if (subscriber == nullptr || call.session.endpoint.role == Role::sentinel) return;
   for (const pubsub::Kind kind : pubsub::kKinds) {
     const bool is_pattern = kind == pubsub::Kind::pattern;
     const BytesView event = is_pattern                    ? "punsubscribe"

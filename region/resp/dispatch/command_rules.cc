@@ -98,6 +98,16 @@ std::vector<BytesView> rules_in(BytesView list) {
   return rules;
 }
 
+bool rules_name(BytesView lists, const ServerAction& action) {
+  const BytesView command = action.name.substr(0, action.name.find('|'));
+  while (!lists.empty())
+    for (const BytesView rule : rules_in(take_until(lists, '\n')))
+      if (rule.starts_with('+') &&
+          (rule.substr(1) == action.name || (rule.substr(1) == command && !action.disturbs)))
+        return true;
+  return false;
+}
+
 bool rules_allow(BytesView lists, Action action) {
   while (!lists.empty())
     if (!list_allows(take_until(lists, '\n'), action)) return false;
@@ -149,7 +159,9 @@ std::string add_command_rule(std::string& list, BytesView rule) {
   return "";
 }
 
+// add_command_rule() drops a rule that allows nothing new, but such a rule may still grant a server action.
 Result<std::string> parse_command_rules(BytesView text) {
+  const Bytes given = lower(text);
   std::string list;
   while (!text.empty()) {
     const Bytes rule = lower(take_until(text, ' '));
@@ -160,6 +172,13 @@ Result<std::string> parse_command_rules(BytesView text) {
   }
   if (list.empty())
     return {Errc::invalid, "rules that begin with +@all or -@all, such as \"+@all -@dangerous +info\""};
+  const size_t size = list.size();
+  for (const ServerAction& action : kServerActions)
+    if (rules_name(given, action) && !rules_name(list, action) && rules_allow_all(list, action.name) &&
+        list.size() + action.name.size() + 2 <= region::kCommandRulesBytesMax)
+      list.append(" +").append(action.name);
+  // A second pass gives the added rules the order that every later pass keeps.
+  if (list.size() != size && list != given) return parse_command_rules(list);
   return list == kEveryCommand ? std::string() : list;
 }
 

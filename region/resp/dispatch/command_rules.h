@@ -35,6 +35,30 @@ Action action_of(const Command& command, std::span<const BytesView> words);
 // Returns the actions of a command, a subcommand or a category with its @. An unknown name has none.
 std::vector<Action> actions_named(BytesView name);
 
+// These actions concern the whole node, so the absence of a denial does not allow them. A user needs the
+// permission `need`, or a rule that grants the action (may_run_on_server() in acl_rules.h).
+struct ServerAction {
+  BytesView name;
+  region::Need need;
+  bool disturbs = false;  // The action affects the clients of other users.
+};
+inline constexpr std::array<ServerAction, 11> kServerActions{
+    {{"info", region::Need::status},
+     {"slowlog|get", region::Need::status},
+     {"slowlog|len", region::Need::status},
+     {"slowlog|reset", region::Need::operate},
+     {"client|list", region::Need::status},
+     {"client|kill", region::Need::operate, true},
+     {"client|unblock", region::Need::all_write, true},
+     {"config|resetstat", region::Need::operate},
+     {"config|set", region::Need::operate, true},
+     {"script|flush", region::Need::any_write, true},
+     {"acl|log", region::Need::users}}};
+// Returns whether some + rule names the action. The name of its command suffices unless the action disturbs.
+// Earlier versions stored categories and such names as mere restrictions, and their users must not gain power
+// over other users.
+bool rules_name(BytesView lists, const ServerAction& action);
+
 std::vector<BytesView> rules_in(BytesView list);
 bool rules_allow(BytesView lists, Action action);
 bool rules_allow_all(BytesView lists, BytesView name);

@@ -135,22 +135,40 @@ void write_atoll(Text& out, const Node& node, const json& status) {
                    ",limit=" + region.value("limit", "none"));
 }
 
+// The replica port accepts writes, like every port with data.
+void write_role(Text& out, const ShownPort& port, bool shows_primary) {
+  out.line("role", port.primary ? "slave" : "master");
+  if (!port.primary || !shows_primary) return;
+  out.line("master_host", port.primary->host);
+  out.line("master_port", port.primary->port);
+  out.line("master_link_status", port.is_linked ? "up" : "down");
+  for (const char* zero : {"master_sync_in_progress", "slave_repl_offset", "slave_read_only"})
+    out.line(zero, uint64_t{0});
+}
+
 }  // namespace
 
-std::string short_info(const region::Response& response, bool signed_in, bool is_cluster_port) {
+std::string short_info(const region::Response& response, bool signed_in, const ShownPort& port) {
   const json status = json::parse(response.value, nullptr, false);
-  const bool ready = status.is_object() && status.value("ready", false);
-  const std::string replication =
-      std::string("# Replication\r\nrole:master\r\nready:") + (ready ? "1" : "0") + "\r\n";
-  if (!signed_in) return replication;
-  return std::string("# Server\r\nredis_version:") + kRedisVersion +
-         "\r\nredis_mode:" + (is_cluster_port ? "cluster" : "standalone") +
-         "\r\n\r\n# Persistence\r\nloading:0\r\n\r\n" + replication +
-         (is_cluster_port ? "\r\n# Cluster\r\ncluster_enabled:1\r\n" : "");
+  const std::vector<Bytes> all;
+  Text out(all);
+  if (signed_in) {
+    out.section("server", "Server");
+    out.line("redis_version", kRedisVersion);
+    out.line("redis_mode", Bytes(port.mode));
+    out.section("persistence", "Persistence");
+    out.line("loading", uint64_t{0});
+  }
+  out.section("replication", "Replication");
+  write_role(out, port, signed_in);
+  out.line("ready", status.is_object() && status.value("ready", false) ? 1 : 0);
+  if (signed_in && port.mode == "cluster" && out.section("cluster", "Cluster"))
+    out.line("cluster_enabled", "1");
+  return out.take();
 }
 
 std::string info_text(const Node& node, const region::Response& response, const std::vector<Bytes>& sections,
-                      uint8_t database, bool is_cluster_port) {
+                      uint8_t database, const ShownPort& port) {
   json status = json::parse(response.value, nullptr, false);
   if (!status.is_object()) status = json::object();
   const NodeFigures figures = node.figures();
@@ -159,12 +177,12 @@ std::string info_text(const Node& node, const region::Response& response, const 
   Text out(sections);
   if (out.section("server", "Server")) {
     out.line("redis_version", kRedisVersion);
-    out.line("redis_mode", is_cluster_port ? "cluster" : "standalone");
+    out.line("redis_mode", Bytes(port.mode));
     out.line("arch_bits", uint64_t{8 * sizeof(void*)});
     out.line("multiplexing_api", node.sockets_by);
     out.line("process_id", node.pid);
     out.line("run_id", node.run_id);
-    out.line("tcp_port", is_cluster_port ? node.cluster_port : node.port);
+    out.line("tcp_port", port.number);
     out.line("uptime_in_seconds", figures.uptime_seconds);
     out.line("uptime_in_days", figures.uptime_seconds / 86'400);
     out.line("config_file", node.topology_file);
@@ -219,7 +237,7 @@ std::string info_text(const Node& node, const region::Response& response, const 
     out.line("total_error_replies", node.statistics->errors_total());
   }
   if (out.section("replication", "Replication")) {
-    out.line("role", "master");  // every node takes writes
+    write_role(out, port, true);
     out.line("ready", status.value("ready", false) ? 1 : 0);
     out.line("connected_slaves", uint64_t{0});
     out.line("master_repl_offset", uint64_t{0});
@@ -234,7 +252,7 @@ std::string info_text(const Node& node, const region::Response& response, const 
   if (out.section("errorstats", "Errorstats"))
     for (const auto& [word, count] : node.statistics->errors())
       out.line("errorstat_" + word, "count=" + std::to_string(count));
-  if (out.section("cluster", "Cluster")) out.line("cluster_enabled", is_cluster_port ? "1" : "0");
+  if (out.section("cluster", "Cluster")) out.line("cluster_enabled", port.mode == "cluster" ? "1" : "0");
   if (out.section("keyspace", "Keyspace"))
     for (size_t i = 0; i < response.values.size(); ++i)
       if (!response.values[i].empty() && response.values[i] != "0")

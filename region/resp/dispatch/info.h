@@ -1,6 +1,7 @@
 #pragma once
 // INFO: the sections that clients and people look for in Redis, and one of our own.
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -9,9 +10,17 @@
 
 namespace atolldb::resp {
 
+// What INFO, HELLO and ROLE say about the port of a connection.
+struct ShownPort {
+  BytesView mode;
+  uint16_t number = 0;
+  std::optional<topology::Address> primary = {};  // This is set at the replica port.
+  bool is_linked = true;                          // The replica port reaches a quorum.
+};
+
 // For those who may not see the node's state: what libraries look for when they connect, and for whoever has
 // not signed in whether the node is ready.
-std::string short_info(const region::Response& status, bool signed_in, bool is_cluster_port);
+std::string short_info(const region::Response& status, bool signed_in, const ShownPort& port);
 
 inline const char* eviction_policy(uint64_t cache_bytes_max) {
   return cache_bytes_max > 0 ? "allkeys-lrm" : "noeviction";
@@ -21,6 +30,6 @@ inline const char* eviction_policy(uint64_t cache_bytes_max) {
 // Each is shown once, in Redis' order; "default" leaves out what has a line for each command, "all" and
 // "everything" do not.
 std::string info_text(const Node& node, const region::Response& status, const std::vector<Bytes>& sections,
-                      uint8_t database, bool is_cluster_port);
+                      uint8_t database, const ShownPort& port);
 
 }  // namespace atolldb::resp

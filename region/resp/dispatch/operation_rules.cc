@@ -3,6 +3,7 @@
 #include "region/request/request_codec.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_transaction.h"
+#include "region/request/request_zset.h"
 #include "region/resp/dispatch/rights.h"
 
 namespace atolldb::resp {
@@ -19,9 +20,6 @@ constexpr std::pair<Op, BytesView> kCommandsOfOperations[] = {{Op::get_many, "mg
                                                               {Op::sample, "srandmember"},
                                                               {Op::sreplace, "sunionstore"},
                                                               {Op::zadd_if, "zadd"},
-                                                              {Op::zremrange, "zremrangebyscore"},
-                                                              {Op::zremrange, "zremrangebyrank"},
-                                                              {Op::zremrange, "zremrangebylex"},
                                                               {Op::zsample, "zrandmember"},
                                                               {Op::zreplace, "zunionstore"},
                                                               {Op::set_context, "atoll.set"},
@@ -59,6 +57,12 @@ std::vector<BytesView> commands_needed_by(const Request& request) {
   using region::Need;
   if (request.op == Op::zpop)
     return {!request.args.empty() && request.args[0] == "max" ? "zpopmax" : "zpopmin"};
+  if (request.op == Op::zremrange) {
+    const BytesView kind = request.args.empty() ? BytesView() : BytesView(request.args[0]);
+    return {kind == region::kByRank    ? "zremrangebyrank"
+            : kind == region::kByScore ? "zremrangebyscore"
+                                       : "zremrangebylex"};
+  }
   if (request.op == Op::expire && !request.expiry.gives_deadline()) return {"persist"};
   // An HTTP GET reads the siblings of a string that has several.
   if (request.op == Op::siblings) return {request.args.empty() ? "get" : "atoll.siblings"};
@@ -75,10 +79,20 @@ std::vector<BytesView> commands_needed_by(const Request& request) {
   return names;
 }
 
-Status check_operation(const region::User& user, const Request& request) {
+// The HTTP port counts a sorted set only beside a range, and asks for a key's type to show its TTL.
+std::vector<BytesView> commands_needed_by_http(const region::User& user, const Request& request) {
+  if (request.op == Op::zcard) return {"zrange"};
+  if (request.op != Op::type) return commands_needed_by(request);
+  if (rules_allow_all(user.commands, "type")) return {"type"};
+  if (rules_allow_all(user.commands, "ttl")) return {"ttl"};
+  return {"pttl"};
+}
+
+Status check_operation(const region::User& user, const Request& request, bool is_http) {
   if (region::is_transaction(request.op) || region::runs_script(request.op) || request.op == Op::script_alone)
     return {Errc::forbidden, "this user has rules on commands, so send scripts as the Redis command EVAL"};
-  std::vector<BytesView> names = commands_needed_by(request);
+  std::vector<BytesView> names =
+      is_http ? commands_needed_by_http(user, request) : commands_needed_by(request);
   if (request.key.database() != 0 && (!names.empty() || request.op == Op::command))
     names.emplace_back("select");
   for (const BytesView name : names)
@@ -89,7 +103,8 @@ Status check_operation(const region::User& user, const Request& request) {
 
 }  // namespace
 
-Status check_command_rules(const region::Access& access, region::Who who, const region::Request& request) {
+Status check_command_rules(const region::Access& access, region::Who who, const region::Request& request,
+                           bool is_http) {
   const region::User* user = access.user_of(who);
   if (user == nullptr || user->commands.empty()) return ok();
   // No rule locks root out, or withholds the keys through which the topology is read and changed.
@@ -100,8 +115,8 @@ Status check_command_rules(const region::Access& access, region::Who who, const 
   if (region::is_own(request.key) && region::info_of(request.op).site == region::OpSite::value) return ok();
   if (region::arg::HasChecks::of(request) && request.by_user)
     if (const auto writes = region::decode_requests(request.value); writes && writes->size() == 1)
-      return check_operation(*user, writes->front());
-  return check_operation(*user, request);
+      return check_operation(*user, writes->front(), is_http);
+  return check_operation(*user, request, is_http);
 }
 
 }  // namespace atolldb::resp

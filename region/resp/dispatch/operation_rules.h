@@ -7,6 +7,7 @@
 namespace atolldb::resp {
 
 // Fails with Errc::forbidden.
-Status check_command_rules(const region::Access& access, region::Who who, const region::Request& request);
+Status check_command_rules(const region::Access& access, region::Who who, const region::Request& request,
+                           bool is_http = false);
 
 }  // namespace atolldb::resp

@@ -23,6 +23,25 @@ bool may_touch_keys(const region::Access& access, region::Who who, const Command
   return std::ranges::all_of(keys_of(command, words), may_touch);
 }
 
+BytesView context_of(const Session& session) { return session.queued ? "multi" : "toplevel"; }
+
+// Names what why_forbidden() has found: a denied command, or else the first forbidden key or channel.
+Denial explain_refusal(const region::Access& access, const Session& session, const Command& command,
+                       const std::vector<BytesView>& words) {
+  const Action action = action_of(command, words);
+  const region::User* user = access.user_of(session.who);
+  if (user != nullptr && rules_allow(user->commands, action)) {
+    size_t place = 0;
+    for (const BytesView key : keys_of(command, words))
+      if (!access.may(session.who, writes_key_at(command, place++) ? Need::write : Need::read, key))
+        return {"key", context_of(session), Bytes(key)};
+    for (const BytesView name : std::span(words).subspan(1))
+      if (!may_use_channels(access, session.who, command, {words.front(), name}))
+        return {"channel", context_of(session), Bytes(name)};
+  }
+  return {"command", context_of(session), action.name()};
+}
+
 }  // namespace
 
 bool is_for_anybody(const Command& command, const std::vector<BytesView>& words) {
@@ -71,6 +90,37 @@ std::optional<Failure> why_forbidden(const Node& node, region::Who who, const Co
   if (!may_use_channels(access, who, command, words))
     return Failure(ErrorCode::no_permission, region::kNoChannel);
   return std::nullopt;
+}
+
+std::optional<Failure> check_rights(const Node& node, const Session& session, const Command& command,
+                                    const std::vector<BytesView>& words) {
+  if (session.endpoint.role == Role::sentinel) {
+    if (session.endpoint.admits_anybody || node.access->knows(session.who) || command.has(Command::kAnybody))
+      return std::nullopt;
+    return Failure(ErrorCode::no_auth, kNotSignedIn);
+  }
+  std::optional<Failure> fault = why_forbidden(node, session.who, command, words);
+  if (fault) node.note_refused(session, command.name, explain_refusal(*node.access, session, command, words));
+  return fault;
+}
+
+Failure deny(const Node& node, const Session* session, BytesView action, BytesView hint) {
+  if (session != nullptr)
+    node.note_refused(*session, action, {"command", context_of(*session), Bytes(action)});
+  return {ErrorCode::no_permission,
+          "this user has no permissions to run the '" + Bytes(action) + "' command" + Bytes(hint)};
+}
+
+// The error comes from the script's coordinator, and names a refused command, but no key and no channel.
+void note_script_error(const Node& node, const Session& session, BytesView command, BytesView error) {
+  constexpr BytesView kBeforeName = "no permissions to run the '";
+  if (!error.starts_with("-NOPERM")) return;
+  if (const size_t at = error.find(kBeforeName); at != BytesView::npos) {
+    const BytesView rest = error.substr(at + kBeforeName.size());
+    return node.note_refused(session, command, {"command", "lua", Bytes(rest.substr(0, rest.find('\'')))});
+  }
+  const bool is_of_channel = error.find(region::kNoChannel) != BytesView::npos;
+  node.note_refused(session, command, {is_of_channel ? "channel" : "key", "lua", {}});
 }
 
 std::optional<std::string> take_seat(const region::Access& access, region::Who who, Session& session) {

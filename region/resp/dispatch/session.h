@@ -15,6 +15,7 @@
 #include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
+#include "region/resp/dispatch/acl_log.h"
 #include "region/resp/dispatch/monitors.h"
 #include "region/resp/dispatch/shown_maps.h"
 #include "region/resp/dispatch/statistics.h"
@@ -30,6 +31,9 @@
 
 namespace atolldb::resp {
 
+// The part that a port plays for Sentinel clients. Each role has a port of its own.
+enum class Role : uint8_t { primary, replica, sentinel };
+
 // Describes a connection's socket to operators and clients.
 struct Endpoint {
   std::string peer, local;  // address:port
@@ -38,6 +42,8 @@ struct Endpoint {
   uint64_t handle = 0;  // The socket's owner uses this to find a subscriber.
   bool is_cluster_port = false;
   slow::Port port = slow::Port::resp;  // Other ports relay commands through connections without a socket.
+  Role role = Role::primary;
+  bool admits_anybody = false;  // This Sentinel port needs no password.
 };
 
 enum class Replies : uint8_t { on, off, skip_next };
@@ -48,11 +54,13 @@ struct Session {
   Instant since;
   std::string name, lib_name, lib_version;
   Protocol protocol = Protocol::resp2;
-  region::Who who;          // the authenticated user
-  region::Who shown;        // the user that the client's certificate has authenticated
-  bool is_default = false;  // The client has run a command as `default` without authenticating.
-  region::Seat seat;        // counts this connection against its user's limit
-  uint8_t r = 0, w = 0;     // 0 selects the topology's quorum; w may have region::kSloppy added
+  region::Who who;           // the authenticated user
+  region::Who shown;         // the user that the client's certificate has authenticated
+  bool is_default = false;   // The client has run a command as `default` without authenticating.
+  bool has_guessed = false;  // A port that needs no password has ignored a wrong one, and checks no more.
+  bool has_asked_sentinel = false;
+  region::Seat seat;     // counts this connection against its user's limit
+  uint8_t r = 0, w = 0;  // 0 selects the topology's quorum; w may have region::kSloppy added
   uint8_t database = 0;
   Replies replies = Replies::on;        // CLIENT REPLY sets this.
   uint32_t timeout_ms = 0;              // If this is not 0, it replaces the timeouts of all requests.
@@ -104,7 +112,8 @@ class Sentinel;
 
 struct Node {
   std::string name, region, cluster, version, topology_file;
-  uint16_t port = 0, cluster_port = 0;
+  uint16_t port = 0, cluster_port = 0, sentinel_port = 0, replica_port = 0;
+  bool sentinel_admits_anybody = false;
   std::shared_ptr<const topology::SlotMap> slot_map;  // This is null without a cluster port.
   std::shared_ptr<ShownMaps> shown_maps = std::make_shared<ShownMaps>();
   Sentinel* sentinel = nullptr;    // If this is set, it outlives the connections.
@@ -153,8 +162,10 @@ struct Node {
   std::function<std::optional<region::Who>(const Session&, BytesView user, BytesView password)> sign_in;
   std::function<std::string(BytesView password)> hash_password = [](BytesView) { return std::string(); };
   std::function<uint64_t()> entropy = [] { return uint64_t{0}; };  // A daemon's numbers are fit for secrets.
+  std::shared_ptr<AclLog> acl_log = std::make_shared<AclLog>();
   // Reports that a command was refused because its user lacks a right.
-  std::function<void(const Session&, const char* command)> note_refused = [](const Session&, const char*) {};
+  std::function<void(const Session&, BytesView command, const Denial&)> note_refused =
+      [](const Session&, BytesView, const Denial&) {};
   // Reports that `command` has split a transaction's commands on one key into several updates.
   std::function<void(const char* command)> note_split = [](const char*) {};
   // Records a flush in the audit trail.

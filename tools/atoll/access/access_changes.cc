@@ -6,6 +6,7 @@
 #include <set>
 
 #include "crdt/base/printable.h"
+#include "region/resp/commands/acl_rules.h"
 #include "tools/atoll/access/access_edit.h"
 #include "tools/atoll/access/access_target.h"
 #include "tools/atoll/access/redis_users.h"
@@ -338,6 +339,7 @@ int run_access_import(const AccessOptions& options, const Globals& globals) {
   const auto redis = read_redis_users(*text, options.redis_file);
   if (!redis) return report(options.verb, redis.error());
   std::vector<region::User> added;
+  std::string without_server;
   auto target = AccessTarget::open(options, globals);
   if (!target) return report(options.verb, target.error());
   const Status edited = target->edit([&](UserEdits& access) -> Status {
@@ -352,12 +354,20 @@ int run_access_import(const AccessOptions& options, const Globals& globals) {
         return {Errc::refused, target->name() + " has a user \"" + printable(user.name) +
                                    "\" already: remove it there, or from " + options.redis_file};
     }
+    for (region::User& user : added)
+      if (target->cluster() == nullptr && !resp::name_server_actions(user))
+        without_server += (without_server.empty() ? "" : ", ") + printable(user.name);
     if (Status accepted = access.add_users(added); !accepted) return accepted;
     warn_of_users(access.rules(), target->cluster() == nullptr);
     return ok();
   });
   if (!edited) return report(options.verb, edited.error());
   for (const std::string& remark : redis->remarks) std::cerr << remark << "\n";
+  if (!without_server.empty())
+    std::cerr
+        << without_server
+        << ": in a users file, +@all does not grant the full INFO, SLOWLOG and other commands on the whole "
+           "node; add `--may status`, or name them as in `--commands '+@all +info +slowlog'`\n";
   return target->finish(counted(added.size(), "user") + (added.size() == 1 ? " was" : " were") +
                             " added to " + target->name() + ".",
                         {{"users", added.size()}});

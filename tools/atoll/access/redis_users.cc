@@ -72,13 +72,14 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
     if (rules.no_password && rules.name != region::kDefaultUser)
       return wrong("\"nopass\"", "a password: only the user \"default\" may be without");
     out.users.push_back(user_of_acl(rules, out.remarks));
+    resp::set_server_actions(out.users.back(), rules.server_actions);
     if (rules.all) with_all += (with_all.empty() ? "" : ", ") + rules.name;
   }
   if (names.empty()) return {Errc::invalid, file + ": found no user, expected a Redis ACL file"};
   if (!with_all.empty())
     out.remarks.push_back(with_all +
-                          ": +@all allows everything with their keys, and nothing else; `atoll access add "
-                          "NAME --may operate` lets a user change the cluster");
+                          ": +@all allows neither managing users nor changing the cluster; `atoll access add "
+                          "NAME --may` grants those permissions");
   if (!with_keyless.empty())
     out.remarks.push_back(with_keyless +
                           ": may also run commands without keys, such as SELECT, unless a rule denies them; "

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/printable.h"
+#include "region/resp/commands/acl_rules.h"
 #include "region/resp/dispatch/command_rules.h"
 #include "tools/atoll/base/words.h"
 
@@ -130,6 +131,7 @@ Status UserEdits::set_commands(const std::string& name, std::string_view text) {
   const auto rules = resp::parse_command_rules(text);
   if (!rules)
     return {Errc::invalid, "found --commands '" + printable(text) + "', expected " + rules.error().message};
+  resp::set_server_actions(**user, {});
   (*user)->commands = *rules;
   return ok();
 }

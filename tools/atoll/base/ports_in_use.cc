@@ -45,11 +45,11 @@ std::string ports_in_use(std::span<const topology::Node* const> nodes) {
   return taken;
 }
 
-bool has_room_for_cluster_port(const topology::Node& node, uint16_t offset) {
+bool has_room_for_port(const topology::Node& node, uint16_t offset) {
   return node.resp.port <= UINT16_MAX - offset;
 }
 
-bool is_cluster_port_taken(const topology::Node& node, uint16_t offset) {
+bool is_port_taken(const topology::Node& node, uint16_t offset) {
   const auto port = static_cast<uint16_t>(node.resp.port + offset);
   return error_of_binding({node.resp.host, port}) == EADDRINUSE;
 }
@@ -60,6 +60,14 @@ std::optional<topology::Address> announced_cluster_port(const std::string& setti
   if (!set || !set->cluster_port) return std::nullopt;
   const auto at = region::addresses_of(*set->cluster_port, set->listen, node);
   return at ? std::optional(at->announced) : std::nullopt;
+}
+
+std::optional<topology::Address> announced_sentinel_port(const std::string& settings,
+                                                         const topology::Node& node) {
+  const auto set = region::read_settings(settings);
+  if (!set || !set->sentinel_port) return std::nullopt;
+  const auto at = region::sentinel_addresses_of(*set, set->listen, node);
+  return at ? std::optional(at->sentinel.announced) : std::nullopt;
 }
 
 bool is_own_address(const std::string& host) { return error_of_binding({host, 0}) != EADDRNOTAVAIL; }

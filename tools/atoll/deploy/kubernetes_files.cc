@@ -66,7 +66,8 @@ Status check_listen(const ClusterFolder& folder, const region::Settings::Listen&
   const bool has_other_regions = cluster.current.regions.size() > 1 || cluster.target().regions.size() > 1;
   for (const Port& port : {Port{"resp", listen.resp, false}, Port{"http", listen.http, true},
                            Port{"client", listen.client, true}, Port{"peer", listen.peer, has_other_regions},
-                           Port{"ring", listen.ring, true}, Port{"cluster", listen.cluster, true}})
+                           Port{"ring", listen.ring, true}, Port{"cluster", listen.cluster, true},
+                           Port{"sentinel", listen.sentinel, true}, Port{"replica", listen.replica, true}})
     for (const std::string& address : port.addresses) {
       const bool is_loopback = address.starts_with("127.") || address == "::1";
       if (address != "0.0.0.0" && address != "::" && (port.has_remote_callers || !is_loopback))

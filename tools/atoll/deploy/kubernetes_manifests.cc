@@ -49,6 +49,7 @@ spec:
     - {name: resp, port: 7000}
     - {name: http, port: 8000}
     - {name: cluster, port: 13000}
+    - {name: sentinel, port: 13030}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -122,6 +123,8 @@ spec:
             - {name: ring, containerPort: 11000}
             - {name: keyed-client, containerPort: 12000}
             - {name: cluster, containerPort: 13000}
+            - {name: sentinel, containerPort: 13030}
+            - {name: replica, containerPort: 13060}
           # A node opens its ports after it has recovered its log, for which it gets an hour.
           startupProbe:
             httpGet: {path: /healthz, port: http, scheme: @SCHEME@}

@@ -33,7 +33,7 @@ spec:
       ports: [{port: 8000}, {port: @PEER_PORT@}, {port: 10000}, {port: 12000}]
     # Applications and monitoring.
     - from:@CLIENTS@
-      ports: [{port: 7000}, {port: 8000}, {port: 10000}, {port: 12000}, {port: 13000}]
+      ports: [{port: 7000}, {port: 8000}, {port: 10000}, {port: 12000}, {port: 13000}, {port: 13030}, {port: 13060}]
 ---
 )";
 

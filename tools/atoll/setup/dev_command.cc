@@ -163,6 +163,8 @@ std::string next_steps(const DevCluster& cluster) {
                               cluster.spec().secure);
   if (const auto at = announced_cluster_port(cluster.paths().settings(), cluster.topology().nodes.front()))
     text += "  cluster port: " + at->text() + "\n";
+  if (const auto at = announced_sentinel_port(cluster.paths().settings(), cluster.topology().nodes.front()))
+    text += "  Sentinel port: " + at->text() + "\n";
   if (cluster.spec().secure) {
     const DevPaths& paths = cluster.paths();
     const Node& first = cluster.topology().nodes.front();

@@ -16,6 +16,7 @@
 #include <iostream>
 #include <iterator>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <sstream>
 #include <tuple>
 
@@ -40,15 +41,35 @@ constexpr const char* kHealingSection =
     "# A node that its region has missed for this many seconds goes out of the ring, and its partitions are\n"
     "# copied to other nodes (docs/operations/self-healing.md). 0 turns that off.\n"
     "out_after_s = 600\n";
-// A development cluster keeps its cluster ports among the 100 Redis ports of each region, so that it needs no
-// further range. The offset is not round, because the base ports of other clusters usually are.
-constexpr uint16_t kDevClusterPortOffset = 55;
+// A development cluster keeps its further ports among the 100 Redis ports of each region, so that it needs no
+// further range. The offsets are not round, because the base ports of other clusters usually are.
+constexpr PortOffsets kDevOffsets{55, 26, 75};
 
-std::string cluster_port_section(uint16_t offset) {
-  const std::string above = std::to_string(offset);
-  return "[cluster_port]\n# This section opens the port for Redis Cluster clients, " + above +
-         " above the Redis port\n# (docs/reference/cluster-port.md).\n" +
-         (offset == topology::kClusterPortOffset ? "" : "offset = " + above + "\n");
+struct PortSection {
+  const char* name;
+  const char* title;
+  const char* clients;
+  const char* page;
+  uint16_t PortOffsets::*offset;
+};
+constexpr std::array<PortSection, 3> kPortSections{
+    {{"cluster_port", "cluster port", "Redis Cluster clients", "docs/reference/cluster-port.md",
+      &PortOffsets::cluster},
+     {"sentinel_port", "Sentinel port", "Sentinel clients", "docs/operations/connecting.md",
+      &PortOffsets::sentinel},
+     {"replica_port", "replica port", "clients that read from replicas", "docs/operations/connecting.md",
+      &PortOffsets::replica}}};
+
+std::string text_of_section(const PortSection& section, const PortOffsets& offsets) {
+  const std::string above = std::to_string(offsets.*section.offset);
+  return std::string("[") + section.name + "]\n# This section opens the port for " + section.clients + ", " +
+         above + " above the Redis port\n# (" + section.page + ").\n" +
+         (offsets.*section.offset == PortOffsets().*section.offset ? "" : "offset = " + above + "\n");
+}
+
+PortOffsets offsets_of_dev_cluster(uint32_t nodes) {
+  if (kDevOffsets.cluster + nodes <= kDevOffsets.replica) return kDevOffsets;
+  return kDevOffsets.cluster + nodes <= kDevNodesMax ? PortOffsets{kDevOffsets.cluster} : PortOffsets();
 }
 
 // Returns the lines that have an effect. The comments of generated settings differ between versions.
@@ -60,12 +81,15 @@ std::string without_comments(const std::string& settings) {
   return kept;
 }
 
+// Any of the port sections may be missing.
 bool are_generated_settings(const std::string& settings) {
-  const std::array port_sections{std::string(), cluster_port_section(kDevClusterPortOffset),
-                                 cluster_port_section(topology::kClusterPortOffset)};
-  return std::ranges::any_of(port_sections, [&](const std::string& section) {
-    return without_comments(section + kHealingSection) == without_comments(settings);
-  });
+  std::string rest = without_comments(settings);
+  for (const PortSection& section : kPortSections)
+    for (const PortOffsets& offsets : {kDevOffsets, PortOffsets()})
+      if (const std::string text = without_comments(text_of_section(section, offsets));
+          rest.starts_with(text))
+        rest.erase(0, text.size());
+  return rest == without_comments(kHealingSection);
 }
 
 Error cannot(const std::string& what, const std::string& path) {
@@ -139,18 +163,25 @@ Result<DevSpec> spec_of(const json& manifest, const std::string& path) {
 }  // namespace
 
 Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where,
-                        uint16_t cluster_port_offset) {
+                        const PortOffsets& offsets) {
   const std::string text = read_whole(settings);
   const auto has = [&](const char* word) { return text.find(word) != std::string::npos; };
-  if (!has("cluster_port")) {
+  std::set<std::pair<std::string, int>> planned;  // Nodes that share a host must not get the same port.
+  for (const topology::Node& node : nodes)
+    for (const topology::Address* at : {&node.resp, &node.http, &node.peer, &node.client, &node.ring})
+      planned.emplace(at->host, at->port);
+  for (const PortSection& section : kPortSections) {
+    if (has(section.name)) continue;
+    const uint16_t offset = offsets.*section.offset;
     const auto lacking = std::ranges::find_if(nodes, [&](const topology::Node& node) {
-      return !has_room_for_cluster_port(node, cluster_port_offset) ||
-             (where == NodesRun::here && is_cluster_port_taken(node, cluster_port_offset));
+      return !has_room_for_port(node, offset) ||
+             !planned.emplace(node.resp.host, node.resp.port + offset).second ||
+             (where == NodesRun::here && is_port_taken(node, offset));
     });
     if (lacking != nodes.end())
-      std::cerr << "The cluster port stays closed, because port " << lacking->resp.port + cluster_port_offset
-                << " is not available (docs/reference/cluster-port.md).\n";
-    else if (Status added = append_section(settings, cluster_port_section(cluster_port_offset)); !added)
+      std::cerr << "The " << section.title << " stays closed, because port " << lacking->resp.port + offset
+                << " is not available (" << section.page << ").\n";
+    else if (Status added = append_section(settings, text_of_section(section, offsets)); !added)
       return added;
   }
   return has("[healing]") || has("out_after_s") ? ok() : append_section(settings, kHealingSection);
@@ -165,7 +196,7 @@ Status write_new_cluster(topology::Topology& planned, const NewClusterFiles& fil
     if (!secret) return secret.error();
     if (Status written = write_secret(files.token, *secret + "\n"); !written) return written;
   }
-  Status added = add_new_settings(files.settings, planned.nodes, files.where, files.cluster_port_offset);
+  Status added = add_new_settings(files.settings, planned.nodes, files.where, files.offsets);
   if (!added) return added;
   const auto text = complete();
   auto created = text ? topology::parse(*text, files.topology) : text.error();
@@ -236,10 +267,8 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   fs::remove(paths.token_secret(), error);  // An interrupted command may have left an incomplete secret.
   if (spec.secure)
     if (Status secured = write_secure_files(paths); !secured) return secured;
-  const uint16_t offset = spec.nodes + kDevClusterPortOffset <= kDevNodesMax ? kDevClusterPortOffset
-                                                                             : topology::kClusterPortOffset;
   const NewClusterFiles files{paths.topology(), paths.token_secret(), paths.settings(), NodesRun::here,
-                              offset};
+                              offsets_of_dev_cluster(spec.nodes)};
   return write_new_cluster(made, files, [&]() -> Result<std::string> {
     for (topology::Node& node : made.nodes) {
       auto key = make_node_key(paths, node.name);

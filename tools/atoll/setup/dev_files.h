@@ -15,6 +15,7 @@
 #include "region/io/os/descriptor.h"
 #include "tools/atoll/base/whole_file.h"
 #include "tools/atoll/connect/dev_layout.h"
+#include "topology/sentinel_map.h"
 #include "topology/slot_map.h"
 #include "topology/topology.h"
 
@@ -33,15 +34,21 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec);
 Result<std::string> make_node_key(const DevPaths& paths, const std::string& node);
 
 enum class NodesRun : uint8_t { here, elsewhere };
-// Enables the cluster port and automatic re-replication in the settings file of these new nodes, unless the
-// file already configures them. A cluster port that cannot be opened is left out, with a warning.
+// These ports are this far above each node's Redis port.
+struct PortOffsets {
+  uint16_t cluster = topology::kClusterPortOffset;
+  uint16_t sentinel = topology::kSentinelPortOffset;
+  uint16_t replica = topology::kReplicaPortOffset;
+};
+// Enables these ports and automatic re-replication in the settings file of these new nodes, unless the file
+// already configures them. A port that cannot be opened is left out, with a warning.
 Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where,
-                        uint16_t cluster_port_offset = topology::kClusterPortOffset);
+                        const PortOffsets& offsets = {});
 
 struct NewClusterFiles {
   std::string topology, token, settings;
   NodesRun where = NodesRun::here;
-  uint16_t cluster_port_offset = topology::kClusterPortOffset;
+  PortOffsets offsets = {};
 };
 // Gives `planned` its seed, and writes the secret of session tokens and the settings. `complete` then makes
 // the remaining files, and returns the text of the topology file, which is written last. Nodes that run here

@@ -158,6 +158,9 @@ void NodeService::print_ports(const topology::Node& node) const {
   if (const auto at = announced_cluster_port(files().settings(), node))
     table.add(
         {"cluster clients", at->text(), redis + " -c -h " + at->host + " -p " + std::to_string(at->port)});
+  if (const auto at = announced_sentinel_port(files().settings(), node))
+    table.add({"Sentinel clients", at->text(),
+               redis + " -h " + at->host + " -p " + std::to_string(at->port) + " role"});
   table.add(
       {"HTTP clients", node.http.text(), (has_users ? "curl -u USER " : "curl ") + site + "/v1/kv/greeting"});
   table.add({"web console", node.http.text(), site + "/console"});
