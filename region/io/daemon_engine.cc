@@ -11,6 +11,7 @@
 #include "region/io/daemon_state.h"
 #include "region/io/os/clock.h"
 #include "region/io/os/large_pages.h"
+#include "topology/site_distance.h"
 
 namespace atolldb::region {
 
@@ -98,7 +99,11 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
   config.host.release_memory = release_freed_pages;
   config.host.idle_time = [&idle = daemon.idle_time] { return idle; };
-  daemon.slow_log.set_limits(daemon.settings.slow_log);
+  slow::Limits slow_limits = daemon.settings.slow_log;
+  // A healthy write from another site takes two round trips.
+  if (!daemon.settings.has_slow_threshold)
+    slow_limits.threshold_us += (topology::site_distance(daemon.topology) * 2).as_millis() * 1'000;
+  daemon.slow_log.set_limits(slow_limits);
   daemon.slow_log.set_listener(
       [&meter = daemon.meter](const slow::Waits& waits) { meter.count_slow(waits); });
   config.host.tracer = &daemon.slow_log.tracer();

@@ -42,6 +42,8 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
   out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
   out.copies_keys = [&daemon] { return daemon.engine->allows(region::Feature::copies); };
+  if (region.stretched)
+    out.bundles_pops = [&daemon] { return daemon.engine->allows(region::Feature::bundled_pops); };
   out.has_format_15 = [&daemon] { return daemon.engine->allows(region::Feature::agreed_time); };
   out.shares_reads = [&daemon] { return daemon.engine->allows(region::Feature::shared_reads); };
   // Clients compute expiry times from TIME, so a wrong clock of this machine must not show there.

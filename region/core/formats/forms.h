@@ -75,6 +75,7 @@ enum class Feature : uint8_t {
   extents = 15,       // Strings that are changed in place are stored in extents (rule 84).
   // Version 0.7
   clock_probes = 16,           // Nodes read clocks by round trips, and a lead can shrink (rule 67).
+  bundled_pops = 16,           // A coordinator keeps a bundle's pops behind woken clients (rule 43).
   paced_links = 16,            // Two nodes of different regions share one paced stream (rule 97).
   rollback_checks = 16,        // Peers tell a running node how far it had come (rule 102).
   matching_coordinators = 16,  // Regions of equal size prefer corresponding coordinators (rule 93).

@@ -1,5 +1,6 @@
 #include "region/core/routing/wake_ups.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "crdt/types/streams/stream.h"
@@ -11,7 +12,9 @@ namespace atolldb::region {
 namespace {
 
 // All plain readers of a stream can read the same entry. The readers of a group that is gone get an error.
-std::vector<AwaitedKeys::Place> take_ready(AwaitedKeys& awaited, const crdt::Replica& data, const Key& key) {
+// `woken` clients are on their way, and `expected` further items may be pushed before their pops run.
+std::vector<AwaitedKeys::Place> take_ready(AwaitedKeys& awaited, const crdt::Replica& data, const Key& key,
+                                           uint64_t woken, uint64_t expected) {
   crdt::streams::Stream stream(data, key);
   const crdt::streams::Id last = stream.end_id(true);
   auto ready = awaited.take_readers(key, [&](BytesView reader, uint64_t waiting) -> uint64_t {
@@ -21,10 +24,14 @@ std::vector<AwaitedKeys::Place> take_ready(AwaitedKeys& awaited, const crdt::Rep
     return group ? stream.count_unread(*group, waiting) : waiting;
   });
   const crdt::KeyState& state = stream.key();
-  const bool is_sorted_set = state.type() == crdt::Type::zset;
-  if (!is_sorted_set && state.type() != crdt::Type::list) return ready;
-  const uint64_t items = state.count_items(is_sorted_set ? crdt::RowTag::scored : crdt::RowTag::item);
-  std::ranges::move(awaited.take_first(key, is_sorted_set, items), std::back_inserter(ready));
+  for (const bool is_sorted_set : {false, true}) {
+    const bool is_of_kind = state.type() == (is_sorted_set ? crdt::Type::zset : crdt::Type::list);
+    if (!is_of_kind && (expected == 0 || state.type() != crdt::Type::none)) continue;
+    const uint64_t items =
+        is_of_kind ? state.count_items(is_sorted_set ? crdt::RowTag::scored : crdt::RowTag::item) : 0;
+    const uint64_t count = std::max(items + woken, items + expected) - woken;
+    std::ranges::move(awaited.take_first(key, is_sorted_set, count), std::back_inserter(ready));
+  }
   return ready;
 }
 
@@ -60,16 +67,19 @@ void WakeUps::wake(const Key& key, const Send& send) {
   Partition& partition = *partitions_.wake(id);
   if (partition.staging.is_merging() || partition.data().is_half_merged(key)) return;
   partition.tell_time();
-  const std::vector<AwaitedKeys::Place> ready = take_ready(work_.awaited, partition.data(), key);
-  // The pop arrives after one round trip, and may then wait for one commit.
-  const Duration travel = node_.peers.distance() * 2;
+  const KeyWaits& waits = partition.coordinator()->scheduler().waits();
+  // Between sites, each request that waits for a woken client would cost a round trip. A further client is
+  // therefore woken for each of them, so that one batch can alternate between these requests and the pops.
+  const size_t expected = waits.locks().is_distant() ? waits.count_behind_woken(key) : 0;
+  const std::vector<AwaitedKeys::Place> ready = take_ready(
+      work_.awaited, partition.data(), key, work_.awaited.count_woken(key, node_.now.monotonic), expected);
+  const Duration travel = waits.locks().travel_of_woken();
   for (const AwaitedKeys::Place& place : ready) {
     const Peer* peer = node_.peers.find(place.node);
     if (place.node == node_.self || (peer != nullptr && peer->up)) {
-      work_.awaited.reserve(key, node_.now.monotonic, travel);
+      work_.awaited.reserve(key, place, node_.now.monotonic, travel);
       if (place.destination)
-        work_.awaited.begin_move(key, {*place.destination, key.database()},
-                                 partition.coordinator()->scheduler().waits().last_ticket(),
+        work_.awaited.begin_move(key, {*place.destination, key.database()}, waits.last_ticket(),
                                  node_.now.monotonic, travel);
       send(place.node, {ItemWait::Step::ready, key, place.connection, place.since_us, place.for_sorted_set});
     } else {

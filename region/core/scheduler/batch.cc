@@ -21,7 +21,8 @@
 namespace atolldb::region {
 
 namespace {
-// A batch is full at a weight of kBatchWeightMax written rows. A script or transaction has a fixed weight.
+// A batch is full at a weight of kBatchWeightMax written rows. A script or transaction has a fixed weight,
+// beside that of its reply.
 constexpr size_t kBatchedRequestsMax = 256, kBatchWeightMax = 4'096, kWeightOfProgram = kBatchWeightMax / 64;
 // This many bytes of values, or rows that are only read, weigh as much as one written row.
 constexpr size_t kBytesOfBatchedRow = 256, kReadsOfBatchedRow = 16;
@@ -69,7 +70,7 @@ size_t Batch::memory_bytes() const {
 }
 
 bool Batch::is_full() const {
-  return ended_ >= kBatchedRequestsMax || weight_ >= kBatchWeightMax ||
+  return ended_ >= kBatchedRequestsMax * width_ || weight_ >= kBatchWeightMax * width_ ||
          draft_.further_bytes() >= kSharedUpdateBytesMax;
 }
 
@@ -86,13 +87,14 @@ Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& s
 
 Batch::Ran Batch::run_read(const Request& read) {
   Response response = draft_.perform(read);
+  if (draft_.is_blocked()) return {Progress::blocked};
   weight_ += response.values.size() + bytes_of_values(response) / kBytesOfBatchedRow;
   return {Progress::ended, std::move(response)};
 }
 
 // The first copy of the string has no weight, because sharing that copy is the purpose of the batch.
 Batch::Ran Batch::run_on_string_bytes(const Request& request) {
-  KeyDraft* key = draft_.use(request.key);
+  KeyDraft* key = draft_.use_for(request);
   if (key == nullptr) return {Progress::blocked};
   const size_t loaded = key->loaded_bytes();
   if (!key->choose_buffer(request)) {
@@ -107,7 +109,7 @@ Batch::Ran Batch::run_on_string_bytes(const Request& request) {
 }
 
 Batch::Ran Batch::run_write(const Request& write) {
-  KeyDraft* key = draft_.use(write.key);
+  KeyDraft* key = draft_.use_for(write);
   if (key == nullptr) return {Progress::blocked};
   if (key->choose_buffer(write)) return run_on_string_bytes(write);
   // The update needs a context (rule 12), which an increment would lack without a draft.
@@ -163,7 +165,7 @@ Batch::Ran Batch::run_script(const Request& script, uint64_t seed, uint64_t& ste
     return {Progress::paused};
   }
   ++ended_;
-  weight_ += kWeightOfProgram;
+  weight_ += kWeightOfProgram + response->value.size() / kBytesOfBatchedRow;
   const bool wrote = response->number != 0;
   return {Progress::ended, std::move(*response), wrote};
 }
@@ -213,7 +215,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
     return Ran{Progress::paused};
   is_under_way_ = false;
   ++ended_;
-  weight_ += kWeightOfProgram;
+  weight_ += kWeightOfProgram + reply_bytes() / kBytesOfBatchedRow;
   return Ran{
       Progress::ended,
       {.found = true, .values = commands_->take_replies(), .number = wrote ? 1 : 0, .hidden = effects_},
@@ -228,6 +230,8 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (steps_left == 0) return Progress::paused;
     const size_t bytes_before = reply_bytes();
     const bool is_independent = commands_->is_independent();
+    if (is_independent && draft_.takes_fed_items(**next))
+      return {Errc::refused, "a blocked client has to pop between these commands; send them separately"};
     if (is_independent && !script_) draft_.begin_program();
     if (effects_ != 0 && !script_)
       draft_.report_to(is_independent || is_reply_record((*next)->key) ? nullptr : &effects_);

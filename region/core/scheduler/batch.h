@@ -48,6 +48,8 @@ class Batch final : KeyDraft::Meter {
   // Makes the removal the only request of this new batch.
   void set_removal(const LargeRemoval& removal) { removal_ = std::make_unique<LargeRemoval>(removal); }
   const LargeRemoval& removal() const { return *removal_; }
+  // Raises the limits of the batch by this factor.
+  void widen(size_t factor) { width_ = factor; }
   bool is_full() const;
   // Returns whether transactions have read or written more rows than their timeout allows for.
   bool is_long() const;
@@ -84,7 +86,8 @@ class Batch final : KeyDraft::Meter {
 
   GroupDraft draft_;
   Interpreter& interpreter_;
-  size_t ended_ = 0;   // the number of requests that have ended
+  size_t ended_ = 0;  // the number of requests that have ended
+  size_t width_ = 1;
   size_t weight_ = 0;  // the work of those requests, measured in written rows
   std::unique_ptr<ScriptRun> script_;
   std::unique_ptr<LargeRemoval> removal_;

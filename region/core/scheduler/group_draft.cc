@@ -106,6 +106,22 @@ KeyDraft* GroupDraft::use(KeyView key) {
   return &draft;
 }
 
+KeyDraft* GroupDraft::use_for(const Request& operation) {
+  KeyDraft* draft = use(operation.key);
+  is_blocked_ = is_blocked_ || (gate_ != nullptr && !gate_->admit(operation));
+  return is_blocked_ ? nullptr : draft;
+}
+
+crdt::Type GroupDraft::peek_type(KeyView key) {
+  const Used* used = find(key);
+  if (used == nullptr) return gate_->stored().type(key);
+  set_time(used->time_ms);
+  used->draft->set_meter(nullptr);
+  const crdt::Type type = used->draft->data().type(key);
+  enter(*latest_);
+  return type;
+}
+
 std::optional<Request> GroupDraft::as_whole_list(const Request& write) const {
   if (latest_->deleted_by != program_ || !arg::WholeList::belongs_to(write.op)) return std::nullopt;
   Request whole = write;
@@ -114,12 +130,11 @@ std::optional<Request> GroupDraft::as_whole_list(const Request& write) const {
 }
 
 Response GroupDraft::perform(const Request& request, size_t removal_limit) {
-  if (gate_ != nullptr) gate_->note(request);
   if (request.op == Op::keys) {
     if (effects_ != nullptr) *effects_ |= kListedKeys;
     return list(request);
   }
-  KeyDraft* draft = use(request.key);
+  KeyDraft* draft = use_for(request);
   if (draft == nullptr) return rejected(Errc::busy, {});
   const std::optional<Request> whole = as_whole_list(request);
   Response response =
@@ -159,7 +174,6 @@ void GroupDraft::add_effects(const Request& request, const Response& response) {
 }
 
 void GroupDraft::apply(const Request& write, crdt::Mutation& mutation) {
-  if (gate_ != nullptr) gate_->note(write);
   if (collects_grants_) grants_.note_write(write, mutation, latest_->draft->stamp());
   latest_->draft->apply(write, mutation);
   note_write(write);

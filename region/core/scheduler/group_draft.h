@@ -28,8 +28,10 @@ class GroupDraft {
     // busy.
     virtual std::optional<Response> take_and_list(const Request& keys) = 0;
     virtual crdt::Replica& stored() = 0;
-    // Sees each operation on the draft.
-    virtual void note(const Request&) {}
+    // Sees each operation before it runs. Returns false if woken clients have to pop first (rule 43).
+    virtual bool admit(const Request&) { return true; }
+    // Returns whether the operation would remove items that the running bundle has added for blocked clients.
+    virtual bool takes_fed_items(const Request&) const { return false; }
     // Returns whether an operation has used a list that a blocked move should have changed first (rule 43).
     virtual bool has_overtaken_move() const { return false; }
 
@@ -80,6 +82,10 @@ class GroupDraft {
   bool prepare_clear(crdt::ClearProgress& progress, size_t rows_max);
   // Returns the key's draft for one request, or nullptr if the key is busy. Writes go through apply().
   KeyDraft* use(KeyView key);
+  // Works like use(), and also lets the gate refuse the operation.
+  KeyDraft* use_for(const Request& operation);
+  // Returns the key's type after the writes so far, without taking the key. Requires: the draft has a gate.
+  crdt::Type peek_type(KeyView key);
   // Requires: the write is on the key of the latest use().
   void apply(const Request& write, crdt::Mutation& mutation);
   // Returns whether the gate has refused a key since the latest unblock().
@@ -98,6 +104,9 @@ class GroupDraft {
   bool has_writes() const { return savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes; }
   bool needs_several_updates() const { return needing_several_ > 0; }
   bool has_overtaken_move() const { return gate_ != nullptr && gate_->has_overtaken_move(); }
+  bool takes_fed_items(const Request& operation) const {
+    return gate_ != nullptr && gate_->takes_fed_items(operation);
+  }
   size_t rows_changed() const { return rows_; }
   // These estimate the size of the buffered values of all keys, and of all keys but the first.
   size_t value_bytes() const { return bytes_; }

@@ -13,6 +13,12 @@ constexpr size_t kLinedUpBytesMin = 1U << 20;
 // Beyond the first two limits, a transaction waits. The second keeps the line moving under a steady load. A
 // transaction with locks must not wait, so it is refused, at a higher limit.
 constexpr size_t kLineBytesMax = 64U << 20, kLinePassingBytesMax = 8U << 20, kLineLockedBytesMax = 128U << 20;
+
+// Returns whether the operation adds its items whatever items the key has.
+bool is_plain_push(const Request& operation) {
+  return operation.op == Op::zadd ||
+         ((operation.op == Op::lpush || operation.op == Op::rpush) && !arg::OnlyIfListExists::of(operation));
+}
 }  // namespace
 
 KeyBatch::KeyBatch(Term& term, KeyWaits& waits, const Request& first, const KeyDraft::Setting& setting)
@@ -23,23 +29,60 @@ KeyBatch::KeyBatch(Term& term, KeyWaits& waits, const Request& first, const KeyD
       syncs_(term.syncs),
       node_bytes_(term.work.load.open_draft_bytes) {
   if (term.work.grant_observer != nullptr) batch.draft().collect_grants();
+  if (waits.locks().is_distant()) batch.widen(kDistantWidth);
 }
 
 Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64_t& steps_left) {
   running_ = &waiter;
   runs_bundle_ = arg::IsBundle::of(waiter.request);
-  return batch.run(waiter.request, seed, steps_left);
+  Result<Batch::Ran> ran = batch.run(waiter.request, seed, steps_left);
+  if (!ran || ran->progress != Batch::Progress::paused) {
+    types_before_.clear();
+    fed_.clear();
+    has_overtaken_move_ = false;
+  }
+  return ran;
 }
 
-void KeyBatch::note(const Request& operation) {
-  if (!runs_bundle_) return;
-  const AwaitedKeys& awaited = term_.work.awaited;
-  if (has_trait(operation.op, op_table::kAddsItems)) {
-    if (awaited.has_blocked_move(operation.key)) fed_sources_.insert(operation.key);
-  } else if (!fed_sources_.empty()) {
-    has_overtaken_move_ |=
-        awaited.any_upstream(operation.key, [this](KeyView key) { return fed_sources_.contains(key); });
+// A request may use the items that it has added itself, because Redis serves blocked clients only between
+// commands. A removal or a locked transaction that has begun cannot wait any more.
+bool KeyBatch::admit(const Request& operation) {
+  AwaitedKeys& awaited = term_.work.awaited;
+  if (!awaited.concerns_any()) return true;
+  if (runs_bundle_) note_in_bundle(operation);
+  const KeyLocks& locks = waits_.locks();
+  if (!locks.yields_to_woken(running_->request) || running_->removal ||
+      has_flag(running_->request, TransactionFlag::continues))
+    return true;
+  if (is_plain_push(operation)) {
+    if (awaited.concerns(operation.key)) type_of(operation.key);
+    return true;
   }
+  if (!locks.waits_for_woken(running_->asker(true), operation.key, operation.op == Op::del, this))
+    return true;
+  running_->reserved_key = operation.key;
+  if (locks.is_distant()) awaited.note_change(operation.key);  // WakeUps now wakes further clients.
+  return false;
+}
+
+crdt::Type KeyBatch::type_of(const Key& key) {
+  const auto [at, is_new] = types_before_.try_emplace(key, crdt::Type::none);
+  if (is_new) at->second = batch.draft().peek_type(key);
+  return at->second;
+}
+
+void KeyBatch::note_in_bundle(const Request& operation) {
+  const AwaitedKeys& awaited = term_.work.awaited;
+  if (has_trait(operation.op, op_table::kAddsItems) || operation.op == Op::xadd) {
+    if (awaited.concerns(operation.key)) fed_.insert(operation.key);
+  } else if (!fed_.empty()) {
+    has_overtaken_move_ |= awaited.any_upstream(
+        operation.key, [&](KeyView key) { return fed_.contains(key) && awaited.has_blocked_move(key); });
+  }
+}
+
+bool KeyBatch::takes_fed_items(const Request& operation) const {
+  return (arg::Count::belongs_to(operation.op) || operation.op == Op::del) && fed_.contains(operation.key);
 }
 
 bool KeyBatch::add_part(const Request& part) {
@@ -85,8 +128,10 @@ void Neighbours::add_those_of(const KeyWaits::Waiter& joined) {
   }
 }
 
+// The pops of woken clients come first, because older requests may be waiting for them.
 void Neighbours::add_queue(const Key& key) {
-  if (const std::optional<uint64_t> ticket = waits_.first_ticket(key)) by_ticket_.emplace(*ticket, key);
+  if (const std::optional<uint64_t> ticket = waits_.first_ticket(key))
+    by_ticket_.emplace(waits_.begins_with_woken_pop(key) ? 0 : *ticket, key);
 }
 
 void Neighbours::add_claimants(const Key& key) {

@@ -2,6 +2,7 @@
 // A Batch at its coordinator: the state that is needed to resume the batch after a pause, and the gate
 // through which its requests take further keys (docs/internals/replication.md, rules 23 and 49).
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -18,10 +19,13 @@ inline bool runs_under_locks(const Request& transaction) {
          has_flag(transaction, TransactionFlag::continues);
 }
 
-struct KeyBatch final : private GroupDraft::Gate {
+struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrites {
   // Once its keys have expired this often, a request takes its whole group, and makes reads wait, too. Nobody
   // can then see that further keys expire.
   static constexpr uint8_t kExpiriesMax = 2;
+
+  // Between sites, a busy key gets only a few updates a second, so each may hold this many times more.
+  static constexpr size_t kDistantWidth = 4;
 
   KeyBatch(Term& term, KeyWaits& waits, const Request& first, const KeyDraft::Setting& setting);
   ~KeyBatch() { node_bytes_ -= bytes_; }
@@ -30,6 +34,10 @@ struct KeyBatch final : private GroupDraft::Gate {
 
   // Runs or resumes the first request of a queue.
   Result<Batch::Ran> run(KeyWaits::Waiter& waiter, uint64_t seed, uint64_t& steps_left);
+  // A request of the batch has changed the key.
+  void note_change(KeyView key) {
+    if (term_.work.awaited.concerns(key)) changed_.emplace(key);
+  }
   // Counts one request of an unfinished transaction. Returns false if the requests of all unfinished
   // transactions on this node are too large.
   bool add_part(const Request& part);
@@ -63,13 +71,17 @@ struct KeyBatch final : private GroupDraft::Gate {
   // The present request has a place in the line of long scripts once it has paused inside a script.
   std::unique_ptr<ScriptTurns::Place> place;
   std::shared_ptr<DraftLine::Place> memory;  // This is nullptr while the batch is small.
-  bool feeds_blocked_clients = false;        // A request may have filled a key on which clients block.
+  size_t vain_pops = 0;  // So many pops of woken clients have found nothing, and may try again.
 
  private:
   bool take(KeyView key) override { return key == running_->request.key || waits_.take_key(*running_, key); }
   std::optional<Response> take_and_list(const Request& keys) override;
   crdt::Replica& stored() override { return term_.partition.data(); }
-  void note(const Request& operation) override;
+  bool admit(const Request& operation) override;
+  void note_in_bundle(const Request& operation);
+  bool takes_fed_items(const Request& operation) const override;
+  bool has_changed(const Key& key) const override { return changed_.contains(key); }
+  crdt::Type type_of(const Key& key) override;
   bool has_overtaken_move() const override { return has_overtaken_move_; }
 
   Term& term_;
@@ -79,7 +91,10 @@ struct KeyBatch final : private GroupDraft::Gate {
   size_t& node_bytes_;
   size_t bytes_ = 0;
   bool runs_bundle_ = false, has_overtaken_move_ = false;
-  std::set<Key, KeyLess> fed_sources_;  // A bundle has pushed to these sources of blocked moves.
+  // These hold only keys on which clients block.
+  std::set<Key, KeyLess> changed_;          // by the requests that have ended
+  std::set<Key, KeyLess> fed_;              // The running bundle has added items to these keys.
+  std::map<Key, crdt::Type> types_before_;  // The running request has found these types at its first use.
 };
 
 // Finds the queues whose first requests share a key with a batch. Those requests would have to wait for the

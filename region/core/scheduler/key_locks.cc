@@ -37,7 +37,6 @@ bool is_read_in_group(const Request& request, const Placement& placement) {
          request.r == 0 && !request.passes_holds &&
          placement.group_of(request.key).size() != request.key.size();
 }
-}  // namespace
 
 // The workers of a queue may take each other's items. If their pops waited, so would the pushes behind them.
 bool may_take_from_woken(const Request& request) {
@@ -45,6 +44,14 @@ bool may_take_from_woken(const Request& request) {
   return !is_read(request.op) && !request.passes_holds && !has_trait(request.op, op_table::kAddsItems) &&
          !arg::MayBlock::of(request) && !arg::IsWoken::of(request);
 }
+
+// Only its operations show whether a script or transaction uses reserved items. A transaction that takes a
+// lock waits in advance, because its later requests cannot wait.
+bool is_checked_by_operation(const Request& request) {
+  return (runs_script(request.op) || is_transaction(request.op)) && !is_uncommitted(request) &&
+         !has_flag(request, TransactionFlag::goes_on);
+}
+}  // namespace
 
 bool KeyLocks::passes_tickets(const Asker& asker) const {
   const Request& request = asker.request;
@@ -78,39 +85,53 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
   return false;
 }
 
+bool KeyLocks::yields_to_woken(const Request& request) const {
+  return (may_take_from_woken(request) || is_read_in_group(request, node_.topology.placement)) &&
+         !canary("woken_client_overtaken");
+}
+
 // A read of a chain's origin waits whatever its ticket, because it may have been queued behind the push.
-bool KeyLocks::waits_for_woken(const Asker& asker, const Key& key) const {
-  const Request& request = asker.request;
-  if (!may_take_from_woken(request) && !is_read_in_group(request, node_.topology.placement)) return false;
-  if (canary("woken_client_overtaken")) return false;
-  if (has_items_for_woken(request, key)) return true;
+bool KeyLocks::waits_for_woken(const Asker& asker, const Key& key, bool deletes, EarlierWrites* batch) const {
+  if (has_items_for_woken(key, deletes, batch)) return true;
   const auto comes_first = [&](const AwaitedKeys::Move& move, const Key& destination) {
-    const bool is_earlier = move.ticket < asker.ticket || (reads_key(request.op) && move.origin == key);
+    const bool is_earlier = move.ticket < asker.ticket || (reads_key(asker.request.op) && move.origin == key);
     if (!is_earlier || move.until <= node_.now.monotonic) return false;
-    if (!move.has_run) return has_items_for_woken(request, move.source);
-    return partition_.conditional.waits_for(destination) || has_items_for_woken(request, destination);
+    if (!move.has_run) return has_items_for_woken(move.source, false, batch);
+    return partition_.conditional.waits_for(destination) || has_items_for_woken(destination, false, batch);
   };
   return work_.awaited.any_move_toward(key, comes_first) && !canary("read_passes_woken_move");
 }
 
 // The pops of older nodes are not marked, and would wait for their own reservations.
-bool KeyLocks::has_items_for_woken(const Request& request, const Key& key) const {
-  const bool as_list = work_.awaited.is_reserved(key, false, node_.now.monotonic);
-  const bool as_sorted_set = work_.awaited.is_reserved(key, true, node_.now.monotonic);
-  if ((!as_list && !as_sorted_set) || !node_.compatibility.allows(Feature::woken_pops) ||
-      partition_.data().is_half_merged(key))
-    return false;
-  const crdt::Type type = partition_.data().type(key);
+bool KeyLocks::has_items_for_woken(const Key& key, bool deletes, EarlierWrites* batch) const {
+  const bool is_changed = batch != nullptr && batch->has_changed(key) && !canary("batch_hides_pushed_item");
+  const bool are_pops_marked = node_.compatibility.allows(Feature::woken_pops);
+  const auto is_wanted = [&](bool as_sorted_set) {
+    return (are_pops_marked && work_.awaited.is_reserved(key, as_sorted_set, node_.now.monotonic)) ||
+           (is_changed && work_.awaited.has_waits(key, as_sorted_set));
+  };
+  const bool as_list = is_wanted(false), as_sorted_set = is_wanted(true);
+  if ((!as_list && !as_sorted_set) || partition_.data().is_half_merged(key)) return false;
+  const crdt::Type type = batch != nullptr ? batch->type_of(key) : partition_.data().type(key);
   // Only DEL waits for a stream's readers, because scripts that add and trim would each wait for a round
   // trip.
-  if (type == crdt::Type::stream) return as_list && request.op == Op::del;
+  if (type == crdt::Type::stream) return as_list && deletes;
   return (as_list && type == crdt::Type::list) || (as_sorted_set && type == crdt::Type::zset);
+}
+
+bool KeyLocks::must_not_begin(const Asker& asker, const Key& key) const {
+  const Request& request = asker.request;
+  if (!gatherings.empty() && !reads_key(request.op) && !is_of_holder(request) &&
+      gatherings.delays(key, node_.now.monotonic))
+    return true;
+  return work_.awaited.may_reserve_any() && !is_checked_by_operation(request) && yields_to_woken(request) &&
+         waits_for_woken(asker, key, request.op == Op::del);
 }
 
 bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {
   return claims.any_on(key, [&](const KeyClaim& other) { return is_blocked_by(asker, other, key); }) ||
          (!arrivals_.empty() && yields_to_arrivals(asker) && arrivals_.contains(key)) ||
-         (work_.awaited.may_reserve_any() && waits_for_woken(asker, key));
+         (!asker.is_in_draft && must_not_begin(asker, key));
 }
 
 bool KeyLocks::blocks(const Asker& asker) const {

@@ -6,7 +6,8 @@
 //   may end at any time, and its holder then fails;
 // - a pending update that has read the key;
 // - an update from another node that had to be deferred;
-// - blocked clients that are being woken.
+// - blocked clients that are being woken;
+// - the requests that are about to join the key's next batch (gatherings.h).
 //
 // A request waits only for smaller tickets, and for what ends without waiting for a ticket. There is
 // therefore no deadlock. Plain reads pass all drafts, because buffered writes can be ordered after the read.
@@ -17,6 +18,7 @@
 #include <vector>
 
 #include "region/core/replica/partition.h"
+#include "region/core/scheduler/gatherings.h"
 #include "region/core/scheduler/key_claims.h"
 #include "region/core/scheduler/member_holds.h"
 #include "region/core/state/node_state.h"
@@ -30,8 +32,6 @@ inline bool asks_for_member(const Request& request) { return takes_hold(step_of(
 inline bool is_woken_pop(const Request& request) {
   return (request.passes_holds && is_batched(request.op)) || arg::IsWoken::of(request);
 }
-// Returns whether the request has to leave a key's items to woken clients.
-bool may_take_from_woken(const Request& request);
 
 class KeyLocks {
  public:
@@ -39,12 +39,17 @@ class KeyLocks {
   static constexpr Duration kHeldFor = Duration::seconds(2);
   // Returns when a lock expires that is taken now. A distant holder needs a round trip for each further lock.
   Instant held_until() const { return node_.now.monotonic + kHeldFor + node_.peers.distance() * 6; }
+  bool is_distant() const { return node_.peers.distance() > Duration{}; }
+  // A woken client's pop arrives after one round trip, and may then wait for one commit.
+  Duration travel_of_woken() const { return node_.peers.distance() * 2; }
 
   struct Asker {
     const Request& request;
     uint64_t ticket;
     const KeyClaim* claim = nullptr;  // The request's own claim does not block it.
     bool pauses = false;              // The request is known to need more than one turn.
+    // The request runs on a draft, or is about to join one. The draft's gate then protects woken clients.
+    bool is_in_draft = false;
 
     // A read of several keys that ends in its first turn passes other drafts, as a read of one key does.
     bool is_short_read() const {
@@ -56,6 +61,16 @@ class KeyLocks {
     Instant until;
     std::shared_ptr<KeyClaim> claim;
     std::shared_ptr<KeyBatch> open;  // This is the batch that the holder has left open, or nullptr.
+  };
+
+  // Shows the keys as the earlier requests of a batch have left them.
+  class EarlierWrites {
+   public:
+    virtual bool has_changed(const Key& key) const = 0;
+    virtual crdt::Type type_of(const Key& key) = 0;
+
+   protected:
+    ~EarlierWrites() = default;
   };
 
   KeyLocks(const NodeState& node, const Work& work, Partition& partition)
@@ -75,6 +90,14 @@ class KeyLocks {
   bool is_in_transaction(KeyView key) const { return claims.has(key, KeyClaim::State::running); }
   bool blocks_weak_write(KeyView key) const;
   bool blocks_reads(KeyView key) const;
+
+  // -- Woken clients
+  // Returns whether the request has to leave the items of its keys to woken clients.
+  bool yields_to_woken(const Request& request) const;
+  // Returns whether the key has or is about to get items that Redis would have given to blocked clients by
+  // now. A stream counts only if the request `deletes` it. Requires: yields_to_woken().
+  bool waits_for_woken(const Asker& asker, const Key& key, bool deletes,
+                       EarlierWrites* batch = nullptr) const;
 
   // -- Holds
   // Locks the claim's keys until the transaction's next request. If this request is committed by itself
@@ -109,12 +132,13 @@ class KeyLocks {
 
   KeyClaims claims;
   MemberHolds members;
+  Gatherings gatherings;
 
  private:
   bool is_kept(const Asker& asker, const Key& key) const;
   bool is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const;
-  bool waits_for_woken(const Asker& asker, const Key& key) const;
-  bool has_items_for_woken(const Request& request, const Key& key) const;
+  bool must_not_begin(const Asker& asker, const Key& key) const;
+  bool has_items_for_woken(const Key& key, bool deletes, EarlierWrites* batch) const;
   bool is_ours(const Actor& actor) const { return node_.region_of(actor.node) == node_.region; }
 
   const NodeState& node_;

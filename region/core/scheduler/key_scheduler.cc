@@ -190,7 +190,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   open->place.reset();
   if (arg::IsDryRun::of(first->request)) return end_dry_run(key, batch.draft());
   std::vector<Finished> finished;
-  finished.push_back({waits_.take_first(key), std::move(ran->response), ran->wrote});
+  finished.push_back(take_finished(key, *open, std::move(*ran)));
   if (is_uncommitted(finished.front().waiter.request)) {
     keep_open(std::move(finished.front()), open);
     return waits_.end_turn(key);
@@ -235,31 +235,88 @@ void KeyScheduler::start_again(const Key& key, KeyWaits::Waiter& first) {
   waits_.end_turn(key);
 }
 
-// The batch has not paused, so it has no claim, and its keys look free to the waiting requests.
+// The batch has not paused, so it has no claim, and its keys look free to the waiting requests. A batch mixes
+// kinds of requests, and takes those of other keys, if it may use its whole group or commits between sites.
 void KeyScheduler::add_followers(const Key& key, KeyBatch& open, std::vector<Finished>& finished,
                                  uint64_t steps_left) {
-  const bool has_group = uses_group(finished.front().waiter.request);
+  const bool is_distant = waits_.locks().is_distant();
+  const bool mixes = is_distant || uses_group(finished.front().waiter.request);
+  if (is_distant && steps_left > 0) steps_left = KeyBatch::kDistantWidth * steps_of_turn(term_.node, false);
   Neighbours neighbours(waits_);
-  for (bool has_joined = true; steps_left > 0 && (has_joined || has_group) && !open.batch.is_full();) {
+  for (bool has_joined = true; steps_left > 0 && (has_joined || mixes) && !open.batch.is_full();) {
     const Request& last = finished.back().waiter.request;
     if (has_flag(last, TransactionFlag::goes_on)) return;
     // A later write would get the same dot, so the context would name a value that its client has not seen.
     if (arg::WantsContext::of(last) && !canary("context_names_later_write")) return;
     if (is_guarded(last) && bytes_of_values(finished.back().response) > kSharedReceiptBytesMax) return;
-    if (std::exchange(has_joined, false) && has_group) neighbours.add_those_of(finished.back().waiter);
+    if (std::exchange(has_joined, false)) {
+      if (mixes) neighbours.add_those_of(finished.back().waiter);
+      has_joined = open.vain_pops > 0 && finished.back().wrote && retry_vain_pop(open, finished, steps_left);
+      if (has_joined) continue;
+    }
     const std::optional<Key> other = neighbours.take_oldest();
-    if (has_group && !other) return;
+    if (mixes && !other) return;
     const Key& queue = other ? *other : key;
-    KeyWaits::Waiter* next = waits_.next_ready(queue);
-    if (next == nullptr || next->batch || next->removal || !may_follow(finished, *next, open)) continue;
-    auto ran = run_request(open, *next, steps_left);
+    KeyWaits::Waiter* next = waits_.next_ready(queue, true);
+    if (next == nullptr || next->batch || next->removal || !may_follow(finished, *next, open, mixes))
+      continue;
+    auto ran = run_follower(open, *next, steps_left);
     has_joined = ran && ran->progress == Batch::Progress::ended;
     if (has_joined)
-      finished.push_back({waits_.take_first(queue), std::move(ran->response), ran->wrote});
+      finished.push_back(take_finished(queue, open, std::move(*ran)));
     else
       waits_.undo(*next);
     if (other && *other != key) waits_.note_committed(*other);
   }
+}
+
+// Takes a request that has ended out of its queue.
+KeyScheduler::Finished KeyScheduler::take_finished(const Key& key, KeyBatch& open, Batch::Ran&& ran) {
+  AwaitedKeys& awaited = term_.work.awaited;
+  const bool is_woken = waits_.begins_with_woken_pop(key);
+  const bool is_vain = is_woken && !ran.wrote && open.batch.draft().peek_type(key) == crdt::Type::none;
+  if (is_vain && !canary("vain_pop_ends_reservation"))
+    awaited.expect_return(key, term_.now(), waits_.locks().travel_of_woken());
+  open.vain_pops += is_vain ? 1 : 0;
+  Finished one{waits_.take_first(key), std::move(ran.response), ran.wrote, is_vain};
+  if (arg::IsWoken::of(one.waiter.request))
+    for (const DeclaredKey& declared : declared_keys_of(one.waiter.request))
+      awaited.end_move(key, declared.key, term_.now());
+  return one;
+}
+
+// A single request gets no more steps than a turn has, however many the batch has left.
+Result<Batch::Ran> KeyScheduler::run_follower(KeyBatch& open, KeyWaits::Waiter& waiter,
+                                              uint64_t& steps_left) {
+  uint64_t steps = std::min(steps_left, steps_of_turn(term_.node, false));
+  steps_left -= steps;
+  Result<Batch::Ran> ran = run_request(open, waiter, steps);
+  steps_left += steps;
+  return ran;
+}
+
+// Repeats the oldest vain pop whose key has got items since. Its first run has had no effect, and nobody has
+// seen its reply, so the pop can move to the end of the batch. Returns false if no pop has got an item.
+bool KeyScheduler::retry_vain_pop(KeyBatch& open, std::vector<Finished>& finished, uint64_t& steps_left) {
+  const Key* empty = nullptr;
+  for (auto pop = finished.begin(); pop != finished.end(); ++pop) {
+    const Key& key = pop->waiter.request.key;
+    if (!pop->is_vain_pop || (empty != nullptr && *empty == key)) continue;
+    if (open.batch.draft().peek_type(key) == crdt::Type::none) {
+      empty = &key;
+      continue;
+    }
+    pop->is_vain_pop = false;
+    --open.vain_pops;
+    auto ran = run_follower(open, pop->waiter, steps_left);
+    if (!ran || ran->progress != Batch::Progress::ended || !ran->wrote) continue;
+    term_.work.awaited.end_return(key);
+    pop->response = std::move(ran->response);
+    pop->wrote = true;
+    std::rotate(pop, std::next(pop), finished.end());
+    return true;
+  }
+  return false;
 }
 
 // Makes the batch's update. Each guarded request's key gets a section, because inquiries wait for that key.
@@ -282,6 +339,10 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
     forget_committed_parts();
     for (const auto& [written, parts] : update->sections()) later_parts_[written] = update->dot();
   }
+  if (update && waits_.locks().is_distant() && !batch.is_full() && !batch.is_long() &&
+      batch.draft().further_keys() < KeyClaim::kKeysMax)
+    for (const auto& [written, parts] : update->sections())
+      waits_.locks().gatherings.note_submitted(written, finished.size() > 1, term_.now());
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.request.op);
   finish(finished, std::move(update), &batch.draft().grants());
@@ -323,7 +384,8 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   term_.raise_to_seen(request);
   KeyDraft::Setting setting{term_.next_dot(), term_.next_stamp(), term_.node.compatibility.dot_sharing()};
   setting.origin = origin_of(term_.node);
-  if (!is_batched(request.op) || first.removal) setting.first_dot.counter += kProvisionalAhead;
+  if (!is_batched(request.op) || first.removal || waits_.locks().is_distant())
+    setting.first_dot.counter += kProvisionalAhead;
   if (has_trait(request.op, op_table::kBatched | op_table::kSetsItems) && !first.removal)
     setting.direct = &term_.partition.data();
   const bool is_current = first.batch && !first.batch->is_outdated();
@@ -395,22 +457,18 @@ Result<Batch::Ran> KeyScheduler::run_request(KeyBatch& open, KeyWaits::Waiter& w
     waits_.release_member(request);
   }
   if (!ran || ran->progress != Batch::Progress::ended || is_uncommitted(request)) return ran;
-  const bool may_feed = uses_group(request) || has_trait(request.op, op_table::kAddsItems);
   open.batch.draft().take_changed([&](KeyView key) {
     // A later transaction that watches the key must fail, although this write is not committed yet.
     work.watches.note_change(key, term_.now());
-    open.feeds_blocked_clients |= may_feed && work.awaited.has_waits(key);
+    open.note_change(key);
   });
-  if (arg::IsWoken::of(request))
-    for (const DeclaredKey& declared : declared_keys_of(request))
-      work.awaited.end_move(request.key, declared.key, term_.now());
   return ran;
 }
 
 // Returns whether `next` may share the update of `earlier`. On a full disk, each request runs alone, because
 // only deletes are accepted. A request also runs alone if its session has seen a later time than the batch's.
-bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next,
-                              KeyBatch& open) const {
+bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next, KeyBatch& open,
+                              bool mixes) const {
   const Request &request = next.request, &last = earlier.back().waiter.request;
   Batch& batch = open.batch;
   const auto is_later = [&](const SeenIn& seen) {
@@ -422,17 +480,12 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
   if (wants_further_copies(term_, last) || wants_further_copies(term_, request)) return false;
-  const bool must_wake =
-      (batch.draft().has_writes() && waits_.must_wake_between(last, request)) ||
-      (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op)));
-  if (must_wake && !canary("batch_hides_pushed_item")) return false;
   // Each update of a bitmap writes the whole value, so reads of bits and renewals of the TTL do not end a
   // batch.
-  if (has_trait(earlier.front().waiter.request.op, op_table::kOnStringBytes))
+  if (!mixes && has_trait(earlier.front().waiter.request.op, op_table::kOnStringBytes))
     return (request.op == Op::expire || has_trait(request.op, op_table::kOnStringBytes)) &&
            (is_batched(request.op) || waits_.may_join_guarded(next));
-  // Otherwise, only a batch that may use its whole group mixes the kinds of requests.
-  const Op kind = uses_group(earlier.front().waiter.request) ? request.op : last.op;
+  const Op kind = mixes ? request.op : last.op;
   if (is_batched(kind)) return is_batched(request.op);
   if (!runs_on_draft(kind)) return waits_.may_join_guarded(next);
   if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
@@ -509,7 +562,7 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
   std::vector<PendingAnswer> answers;
   Bytes receipts;
   answers.reserve(update ? all.size() : 0);
-  for (auto& [waiter, response, wrote] : all) {
+  for (auto& [waiter, response, wrote, is_vain_pop] : all) {
     const Request& request = waiter.request;
     if (!wrote) reads_.mark_if_behind(request, response);
     if (update && is_guarded(request)) Receipts::append(receipts, request, response, encoded->size());

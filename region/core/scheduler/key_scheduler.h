@@ -49,6 +49,7 @@ class KeyScheduler {
     KeyWaits::Waiter waiter;
     Response response;
     bool wrote = false;
+    bool is_vain_pop = false;  // A woken client has found its key empty.
   };
 
   void run_due();
@@ -57,6 +58,9 @@ class KeyScheduler {
   void fail_first(const Key& key, const Error& error);
   void start_again(const Key& key, KeyWaits::Waiter& first);
   void add_followers(const Key& key, KeyBatch& open, std::vector<Finished>& finished, uint64_t steps_left);
+  Finished take_finished(const Key& key, KeyBatch& open, Batch::Ran&& ran);
+  Result<Batch::Ran> run_follower(KeyBatch& open, KeyWaits::Waiter& waiter, uint64_t& steps_left);
+  bool retry_vain_pop(KeyBatch& open, std::vector<Finished>& finished, uint64_t& steps_left);
   void submit(const Key& key, Batch& batch, std::span<Finished> finished);
   static void resume_removal(KeyWaits::Waiter& first, bool is_key_unchanged);
   void submit_portions(const Key& key, KeyWaits::Waiter& first);
@@ -70,7 +74,8 @@ class KeyScheduler {
   void give_up_memory(const Key& key, KeyWaits::Waiter& first);
   bool try_grow(const std::shared_ptr<KeyBatch>& open);
   Result<Batch::Ran> run_request(KeyBatch& open, KeyWaits::Waiter& waiter, uint64_t& steps_left);
-  bool may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next, KeyBatch& open) const;
+  bool may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next, KeyBatch& open,
+                  bool mixes) const;
   void pause(const Key& key, KeyWaits::Waiter& first);
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
   void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants = nullptr);

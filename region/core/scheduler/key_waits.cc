@@ -63,8 +63,10 @@ bool KeyWaits::may_join_guarded(const Waiter& waiter) const {
   using namespace op_table;
   constexpr size_t kJoiningBytesMax = 32U << 10;
   const Request& request = waiter.request;
+  // A draft has to copy the value that APPEND extends, which is cheaper only than a round trip between sites.
+  const uint32_t costly = locks_.is_distant() ? kAudited : kNeedsUnchanged;
   if (info_of(request.op).site != OpSite::value || request.op == Op::set_context ||
-      has_trait(request.op, kBatched | kNeedsUnchanged | kShowsSiblings | kRemovesIfEmpty) ||
+      has_trait(request.op, kBatched | costly | kShowsSiblings | kRemovesIfEmpty) ||
       (step_of(request) != MoveStep::none && !is_plain_move(request)) || request.passes_holds ||
       waiter.to.weak || bytes_of(request) > kJoiningBytesMax)
     return false;
@@ -80,10 +82,32 @@ bool KeyWaits::stays_ahead_of_woken(const Waiter& waiter) const {
   return goes_first(waiter) || is_woken_pop(waiter.request);
 }
 
-bool KeyWaits::must_wake_between(const Request& last, const Request& next) const {
-  const bool is_awaited =
-      work_.awaited.has_waits(next.key) || (next.op == Op::del && work_.awaited.has_readers(next.key));
-  return is_awaited && !removes(last) && may_take_from_woken(next);
+size_t KeyWaits::count_behind_woken(const Key& key) const {
+  size_t count = 0;
+  bool has_stopped = false;
+  const auto add = [&](const Key& home) {
+    const auto at = waiting_.find(home);
+    if (at == waiting_.end()) return;
+    const Queue& queue = at->second;
+    const auto first =
+        std::ranges::find_if(queue, [](const Waiter& one) { return !is_woken_pop(one.request); });
+    has_stopped |= first != queue.end() && first->reserved_key == key;
+    count += static_cast<size_t>(queue.end() - first);
+  };
+  add(key);
+  locks_.claims.any_on(key, [&](const KeyClaim& claim) {
+    if (claim.state() == KeyClaim::State::waiting && claim.home() != key) add(claim.home());
+    return false;
+  });
+  return has_stopped ? count : 0;
+}
+
+void KeyWaits::begin_gathering(KeyView key) {
+  if (partition_.conditional.waits_for(key)) return;
+  const bool is_awaited = waiting_.contains(Key(key)) || locks_.claims.has(key, KeyClaim::State::waiting);
+  const std::optional<Instant> until = locks_.gatherings.begin(key, is_awaited, node_.now.monotonic);
+  if (until && std::exchange(gathers_until_, *until) != *until)
+    work_.scripts.add_timed(*until, {.partition = partition_.id, .key = {}, .only_wakes = true});
 }
 
 bool KeyWaits::try_open() {
@@ -288,17 +312,19 @@ bool KeyWaits::is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const 
 }
 
 // Returns whether the first request of a queue cannot run. A request that has begun has its keys already.
-bool KeyWaits::must_wait(Waiter& first) {
+bool KeyWaits::must_wait(Waiter& first, bool joins) {
   if (is_held_back(first.request)) return true;
   if (first.batch) return false;
   if (first.awaited_memory && !first.awaited_memory->is_first()) return true;
   if (first.removal && locks_.is_unsettled(first.request, first.request.key)) return true;
+  if (first.reserved_key && !joins && locks_.waits_for_woken(first.asker(), *first.reserved_key, true))
+    return true;
   claim_declared(first);
   KeyClaim* held = locks_.held_by(first.request);
   // The held and the declared keys are checked as one claim, because together they may take the whole group.
   if (held != nullptr && first.claim) first.claim->add_keys_of(*held);
   KeyClaim* all = first.claim ? first.claim.get() : held;
-  const KeyLocks::Asker asker = first.asker();
+  const KeyLocks::Asker asker = first.asker(joins);
   return locks_.blocks(asker) || (all != nullptr && is_any_busy(asker, *all));
 }
 
@@ -309,7 +335,7 @@ bool KeyWaits::take_key(Waiter& running, KeyView key) {
   claim.add(key);
   const Key& met = claim.busy_key.emplace(key);
   if (was_whole) return !locks_.is_unsettled(running.request, met);
-  const KeyLocks::Asker asker = running.asker();
+  const KeyLocks::Asker asker = running.asker(true);
   if (claim.is_whole() ? is_any_busy(asker, claim) : is_busy(asker, met)) return false;
   return is_plain_read(running.request) ||
          !(claim.is_whole() ? locks_.is_any_held(claim) : locks_.is_held(met));
@@ -319,7 +345,7 @@ bool KeyWaits::take_group(Waiter& running) {
   KeyClaim& claim = claim_of(running);
   if (claim.is_whole() || canary("listing_takes_no_group")) return true;
   claim.add_whole_group();
-  return !is_any_busy(running.asker(), claim) &&
+  return !is_any_busy(running.asker(true), claim) &&
          (is_plain_read(running.request) || !locks_.is_any_held(claim));
 }
 
@@ -449,14 +475,14 @@ void KeyWaits::refuse(const Waiter& waiter, const Error& why) const {
   replies_.send(waiter.to, waiter.is_partly_done() ? partly_removed(why) : rejected(why));
 }
 
-KeyWaits::Waiter* KeyWaits::next_ready(const Key& key) {
+KeyWaits::Waiter* KeyWaits::next_ready(const Key& key, bool joins) {
   if (room_kept_for_ && *room_kept_for_ == key) room_kept_for_.reset();
   const auto at = waiting_.find(key);
   if (at == waiting_.end() || !try_open() || partition_.staging.is_merging() ||
       partition_.conditional.waits_for(key))
     return nullptr;
   Waiter& first = at->second.front();
-  return must_wait(first) ? nullptr : &first;
+  return must_wait(first, joins) ? nullptr : &first;
 }
 
 KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
@@ -505,6 +531,15 @@ void KeyWaits::run(const Execute& execute) {
   } while (locks_.claims.has_freed && !held_back_.empty());
 }
 
+// Returns whether the first request is a guarded write that should begin a batch, because others can join it.
+bool KeyWaits::shares_update(const Key& key, const Queue& queue) const {
+  if (!is_guarded(queue[0].request)) return false;
+  const bool has_follower = locks_.is_distant()
+                                ? queue.size() > 1 || locks_.claims.has(key, KeyClaim::State::waiting)
+                                : queue.size() > 1 && may_join_guarded(queue[1]);
+  return has_follower && may_join_guarded(queue[0]) && node_.host.interpreter != nullptr;
+}
+
 // `items` counts the arguments of the requests that this event has executed.
 void KeyWaits::run_queue(const Key& key, const Execute& execute, size_t& items) {
   // The queue is taken out of the map, because execute() may queue other requests of the key.
@@ -513,9 +548,7 @@ void KeyWaits::run_queue(const Key& key, const Execute& execute, size_t& items) 
   Queue& queue = node.mapped();
   while (!queue.empty() && !partition_.conditional.waits_for(key) && !must_wait(queue.front()) &&
          !lacks_room(queue.front().request, queue.front().ticket)) {
-    const bool shares = queue.size() > 1 && is_guarded(queue[0].request) && may_join_guarded(queue[0]) &&
-                        may_join_guarded(queue[1]) && node_.host.interpreter != nullptr;
-    if (shares || queue.front().removal || runs_on_draft(queue.front().request.op)) {
+    if (shares_update(key, queue) || queue.front().removal || runs_on_draft(queue.front().request.op)) {
       ask_for_turn(queue.front().request);
       break;
     }

@@ -72,9 +72,13 @@ class KeyWaits {
     bool has_lacked_memory = false;  // This stays set if the request loses its place in the DraftLine.
     std::shared_ptr<RemovalState> removal = nullptr;
     std::shared_ptr<DraftLine::Place> awaited_memory = nullptr;
+    // The request has been undone, because it would have used this key's items ahead of woken clients.
+    std::optional<Key> reserved_key = std::nullopt;
 
     bool is_partly_done() const { return removal && removal->latest_update; }
-    KeyLocks::Asker asker() const { return {request, ticket, claim.get(), pauses}; }
+    KeyLocks::Asker asker(bool is_in_draft = false) const {
+      return {request, ticket, claim.get(), pauses, is_in_draft};
+    }
   };
   using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
 
@@ -103,6 +107,7 @@ class KeyWaits {
   // A conditional write of this key is committed, so the key's requests may go on.
   void note_committed(KeyView key) {
     locks_.forget_applied();
+    if (!locks_.gatherings.empty()) begin_gathering(key);
     if (!empty() && waiting_.contains(Key(key))) released_.emplace_back(key);
   }
   // Executes the requests that need not wait any longer.
@@ -134,6 +139,8 @@ class KeyWaits {
   void begin_hold(Waiter& transaction, std::shared_ptr<KeyBatch> open);
   // Hands the locked keys and the open batch, if any, to the holder's next request.
   void end_hold(Waiter& transaction);
+  // Counts the requests that wait for the key, if one of them has stopped at the items of its woken clients.
+  size_t count_behind_woken(const Key& key) const;
   // Returns whether the key is between two parts of a split transaction, where no read may see it.
   bool blocks_reads(const Key& key) const;
   // Returns whether a request that needs no draft may run on one, to share the update of a guarded write. A
@@ -163,8 +170,10 @@ class KeyWaits {
   std::vector<Waiter> take_weak(const std::function<bool(const Request&)>& lacks_quorum);
 
   // -- While KeyScheduler runs the requests of a key
-  // Returns the key's first request if it need not wait any longer, or nullptr.
-  Waiter* next_ready(const Key& key);
+  // Returns the key's first request if it need not wait any longer, or nullptr. With `joins`, the request
+  // is to join a running batch.
+  Waiter* next_ready(const Key& key, bool joins = false);
+  bool begins_with_woken_pop(const Key& key) const { return is_woken_pop(waiting_.at(key).front().request); }
   // Returns the ticket of the key's first request, or nothing if no request waits.
   std::optional<uint64_t> first_ticket(const Key& key) const;
   // These add a key, or its whole group, to the claim of a running request. They return false if a key is
@@ -176,8 +185,6 @@ class KeyWaits {
   KeyClaim& claim_of(Waiter& waiter);
   // Drops the request's draft. The request then waits for all keys of its claim.
   void undo(Waiter& waiter);
-  // Returns whether `next` could remove items that `last` may have added for blocked clients.
-  bool must_wake_between(const Request& last, const Request& next) const;
   // Requires: next_ready() has returned the request.
   Waiter take_first(const Key& key);
   // Schedules the key's first request to continue in a later iteration of the event loop.
@@ -201,7 +208,9 @@ class KeyWaits {
   void line_up_for_room(const Waiter& first);
   void grant_room(const Execute& execute, size_t& items);
   void return_queues(bool (*is_selected)(const Waiter& first));
-  bool must_wait(Waiter& first);
+  bool must_wait(Waiter& first, bool joins = false);
+  void begin_gathering(KeyView key);
+  bool shares_update(const Key& key, const Queue& queue) const;
   bool is_busy(const KeyLocks::Asker& asker, const Key& key) const;
   bool is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const;
   void claim_declared(Waiter& waiter);
@@ -238,6 +247,7 @@ class KeyWaits {
   std::set<std::pair<uint64_t, Key>> room_line_;
   std::optional<Key> room_kept_for_;  // This key has left the line, and its turn has yet to begin.
   uint64_t last_ticket_ = 0;
+  Instant gathers_until_{INT64_MIN};  // The latest timer for the end of a gathering is due then.
   // While run() executes a request, this is the request's ticket, which hold() then uses again. Otherwise it
   // is 0.
   uint64_t resumed_ticket_ = 0;

@@ -76,7 +76,7 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     budget.spend(kRequestSteps);
     if (!tokens_.empty() && request.op == Op::get) return read_beside_tokens(request);
     if (reads_key(request.op)) return draft_.perform(request);
-    KeyDraft* key = draft_.use(request.key);
+    KeyDraft* key = draft_.use_for(request);
     if (key == nullptr) return {};
     // Without extents, SETRANGE is charged in advance, because it pads the value in memory before any row is
     // written.

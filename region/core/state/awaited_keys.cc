@@ -9,6 +9,8 @@ void AwaitedKeys::add(const Key& key, const Place& place, Instant until) {
   wait->second.until = until;
   if (is_new && place.destination) ++sources_[Key(KeyView(*place.destination, key.database()))][key];
   changed_.insert(key);
+  const auto reserved = is_new ? reserved_.find(key) : reserved_.end();
+  if (reserved != reserved_.end() && place.since_us <= reserved->second.latest_since_us) end_return(key);
 }
 
 void AwaitedKeys::remove(const Key& key, const Place& place) {
@@ -51,20 +53,51 @@ std::vector<AwaitedKeys::Place> AwaitedKeys::take_readers(const Key& key, const 
   return taken;
 }
 
-void AwaitedKeys::reserve(const Key& key, Instant now, Duration travel) {
+bool AwaitedKeys::has_waits(KeyView key, bool for_sorted_set) const {
+  const auto line = lines_.find(key);
+  const auto is_of_kind = [&](const auto& wait) { return wait.first.for_sorted_set == for_sorted_set; };
+  return line != lines_.end() && std::ranges::any_of(line->second, is_of_kind);
+}
+
+void AwaitedKeys::reserve(const Key& key, const Place& place, Instant now, Duration travel) {
   Reservation& reservation = reserved_[key];
-  reservation = {now < reservation.until ? reservation.clients + 1 : 1, now + kReservedFor + travel};
+  reservation.clients = now < reservation.until ? reservation.clients + 1 : 1;
+  reservation.until = now + kReservedFor + travel;
+  reservation.latest_since_us = std::max(reservation.latest_since_us, place.since_us);
 }
 
 void AwaitedKeys::end_reservation(const Key& key) {
-  if (const auto at = reserved_.find(key); at != reserved_.end() && --at->second.clients == 0)
-    reserved_.erase(at);
+  const auto at = reserved_.find(key);
+  if (at == reserved_.end() || at->second.clients == 0) return;
+  if (--at->second.clients == 0 && at->second.returning == 0) reserved_.erase(at);
+}
+
+size_t AwaitedKeys::count_woken(const Key& key, Instant now) const {
+  const auto at = reserved_.find(key);
+  return at != reserved_.end() && now < at->second.until ? at->second.clients : 0;
+}
+
+void AwaitedKeys::expect_return(const Key& key, Instant now, Duration travel) {
+  const auto at = reserved_.find(key);
+  if (at == reserved_.end()) return;
+  Reservation& reservation = at->second;
+  reservation.returning = now < reservation.returning_until ? reservation.returning + 1 : 1;
+  reservation.returning_until = now + kReservedFor + travel;
+}
+
+void AwaitedKeys::end_return(const Key& key) {
+  const auto at = reserved_.find(key);
+  if (at == reserved_.end() || at->second.returning == 0) return;
+  if (--at->second.returning == 0 && at->second.clients == 0) reserved_.erase(at);
 }
 
 bool AwaitedKeys::is_reserved(const Key& key, bool for_sorted_set, Instant now) const {
-  if (const auto at = reserved_.find(key); at != reserved_.end() && now < at->second.until) return true;
-  const auto is_of_kind = [&](const auto& wait) { return wait.first.for_sorted_set == for_sorted_set; };
-  return changed_.contains(key) && lines_.contains(key) && std::ranges::any_of(lines_.at(key), is_of_kind);
+  if (const auto at = reserved_.find(key); at != reserved_.end()) {
+    const Reservation& reservation = at->second;
+    if (reservation.clients > 0 && now < reservation.until) return true;
+    if (reservation.returning > 0 && now < reservation.returning_until) return true;
+  }
+  return changed_.contains(key) && has_waits(key, for_sorted_set);
 }
 
 void AwaitedKeys::begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now,
@@ -112,7 +145,9 @@ bool AwaitedKeys::any_upstream(KeyView key, const std::function<bool(KeyView)>& 
 
 void AwaitedKeys::expire(Instant now) {
   std::erase_if(moves_, [now](const auto& one) { return one.second.until <= now; });
-  std::erase_if(reserved_, [now](const auto& one) { return one.second.until <= now; });
+  std::erase_if(reserved_, [now](const auto& one) {
+    return std::max(one.second.until, one.second.returning_until) <= now;
+  });
   for (auto line = lines_.begin(); line != lines_.end();) {
     std::erase_if(line->second, [&](const auto& wait) {
       if (now < wait.second.until) return false;

@@ -54,18 +54,19 @@ class AwaitedKeys {
   // The keys come in the order in which their oldest waits arrived, so a client's first key comes first.
   std::vector<Key> take_changed();
 
-  // These return whether the readers of a stream, or pops, wait for the key.
-  bool has_readers(KeyView key) const {
-    const auto line = lines_.find(key);
-    return line != lines_.end() && !line->second.rbegin()->first.reader.empty();
-  }
-  bool has_waits(KeyView key) const {
-    const auto line = lines_.find(key);
-    return line != lines_.end() && line->second.begin()->first.reader.empty();
-  }
+  // Returns whether clients wait for the key as a sorted set, or else as a list or stream.
+  bool has_waits(KeyView key, bool for_sorted_set) const;
+  // Returns whether any client waits for the key, or has been woken for it.
+  bool concerns(KeyView key) const { return lines_.contains(key) || reserved_.contains(key); }
+  bool concerns_any() const { return !lines_.empty() || may_reserve_any(); }
   // A client has been woken. Its reservation ends when it pops, reads or declines.
-  void reserve(const Key& key, Instant now, Duration travel);
+  void reserve(const Key& key, const Place& place, Instant now, Duration travel);
   void end_reservation(const Key& key);
+  size_t count_woken(const Key& key, Instant now) const;
+  // A woken client's pop has found nothing. The client is still blocked, so the key stays reserved until the
+  // client's wait is back or end_return() is called. Requires: end_reservation() has yet to be called.
+  void expect_return(const Key& key, Instant now, Duration travel);
+  void end_return(const Key& key);
   // Returns whether the key's items, if it has any of this kind, go to clients that are or will be woken.
   // The entries of a stream count as items of a list.
   bool is_reserved(const Key& key, bool for_sorted_set, Instant now) const;
@@ -100,8 +101,9 @@ class AwaitedKeys {
 
  private:
   struct Reservation {
-    size_t clients = 0;
-    Instant until;
+    size_t clients = 0, returning = 0;
+    Instant until{INT64_MIN}, returning_until{INT64_MIN};
+    uint64_t latest_since_us = 0;  // A wait that has begun later cannot be that of a returning client.
   };
   struct Kept {
     uint64_t arrival = 0;
@@ -114,7 +116,7 @@ class AwaitedKeys {
   // This counts the waits in `lines_` that would move an item, by destination and source.
   std::map<Key, std::map<Key, size_t>, KeyLess> sources_;
   std::multimap<Key, Move, KeyLess> moves_;  // by their destinations
-  std::map<Key, Reservation> reserved_;
+  std::map<Key, Reservation, KeyLess> reserved_;
   std::map<Key, std::map<Place, Kept>, KeyLess> lines_;  // No key has an empty queue.
   std::set<Key> changed_;
 };

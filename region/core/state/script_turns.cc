@@ -28,6 +28,7 @@ uint64_t ScriptTurns::steps_of_turn(size_t rows_at_once, bool is_first) {
 }
 
 void ScriptTurns::run(Instant now, const std::function<void(const Turn&)>& take_turn) {
+  while (!timed_.empty() && timed_.begin()->first <= now) take_turn(timed_.extract(timed_.begin()).mapped());
   for (steps_ = 0; steps_ < kStepsAtOnce && resume_at_ <= now && !paused_.empty();) {
     const size_t before = paused_.size();
     take_turn(take_from(paused_));

@@ -11,6 +11,7 @@
 #include <deque>
 #include <functional>
 #include <list>
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -68,9 +69,11 @@ class ScriptTurns {
 
   void add_new(Turn&& turn) { new_.push_back(std::move(turn)); }
   void add_paused(Turn&& turn) { paused_.push_back(std::move(turn)); }
+  void add_timed(Instant at, Turn&& turn) { timed_.emplace(at, std::move(turn)); }
   Instant due(Instant now) const {
     if (!new_.empty()) return now;
-    return paused_.empty() ? Instant::never() : std::max(resume_at_, now);
+    return std::min(paused_.empty() ? Instant::never() : std::max(resume_at_, now),
+                    timed_.empty() ? Instant::never() : std::max(timed_.begin()->first, now));
   }
   // Hands out the turns of one iteration of the event loop. `take_turn` reports its work to spend().
   void run(Instant now, const std::function<void(const Turn&)>& take_turn);
@@ -94,6 +97,7 @@ class ScriptTurns {
   void wake(std::optional<Turn>& waiting);
 
   std::deque<Turn> new_, paused_;
+  std::multimap<Instant, Turn> timed_;
   std::list<std::optional<Turn>> line_;  // Each Place has an entry, which holds its turn while it waits.
   Instant resume_at_{INT64_MIN / 2};
   uint64_t steps_ = 0;

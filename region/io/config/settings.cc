@@ -172,14 +172,15 @@ void read_replication(const Section& section, Settings& settings) {
   settings.wait_for_clocks = section.flag("wait_for_clocks");
 }
 
-slow::Limits read_slow_log(const Section& section) {
+void read_slow_log(const Section& section, Settings& settings) {
   section.allow({"threshold_us", "entries_max"});
-  slow::Limits limits;
-  if (const auto us = section.number("threshold_us", {0, 3'600'000'000}))
+  slow::Limits& limits = settings.slow_log;
+  if (const auto us = section.number("threshold_us", {0, 3'600'000'000})) {
     limits.threshold_us = static_cast<int64_t>(*us);
+    settings.has_slow_threshold = true;
+  }
   if (const auto entries = section.number("entries_max", {0, slow::Limits::kEntriesMost}))
     limits.entries_max = static_cast<int64_t>(*entries);
-  return limits;
 }
 
 Settings read_document(const Section& document) {
@@ -192,7 +193,7 @@ Settings read_document(const Section& document) {
   if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
   if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
   if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);
-  if (const auto section = document.section("slowlog")) settings.slow_log = read_slow_log(*section);
+  if (const auto section = document.section("slowlog")) read_slow_log(*section, settings);
   if (const auto section = document.section("replication")) read_replication(*section, settings);
   if (const auto section = document.section("sentinel")) settings.sentinel = read_sentinel(*section);
   if (const auto section = document.section("cluster_port"))

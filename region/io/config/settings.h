@@ -60,6 +60,7 @@ struct Settings {
   std::optional<bool> wait_for_clocks = {};  // see Host::waits_for_clocks
   std::string text = {};                     // the whole file, which the node passes on to machines that join
   slow::Limits slow_log = {};
+  bool has_slow_threshold = false;  // Without this, the threshold grows with the distance between sites.
   struct Sentinel {
     Announced announce;
     std::map<std::string, uint8_t> names;  // Maps further service names to their databases.

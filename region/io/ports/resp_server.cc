@@ -215,7 +215,7 @@ void RespServer::take(Peer& peer, BytesView bytes) {
 void RespServer::took(Peer& peer) {
   if (peer.connection.is_waiting()) peer.connection.end_abandoned_wait(peer.asked);
   turns_.note_requests(peer, now_);
-  if (peer.slowed || peer.connection.slowed_until()) note_slowed(peer);
+  if (peer.slowed || peer.connection.resumes_at()) note_slowed(peer);
   counted_.commands += peer.connection.commands() - peer.commands;
   peer.commands = peer.connection.commands();
   input_.count(peer, peer.connection.input_bytes());

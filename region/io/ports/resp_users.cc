@@ -23,10 +23,10 @@ void RespServer::set_access(std::shared_ptr<const Access> access) {
 // Updates the connection's entry in `slowed_`. If a rate-limited client is gone, its waiting commands are
 // dropped. Such connections would otherwise pile up, and their late writes would replace newer values.
 void RespServer::note_slowed(Peer& peer) {
-  const std::optional<Instant>& until = peer.connection.slowed_until();
-  if (until && peer.is_deaf) peer.connection.stop();
+  if (peer.connection.slowed_until() && peer.is_deaf) peer.connection.stop();
+  const std::optional<Instant> until = peer.connection.resumes_at();
+  if (peer.slowed && (*peer.slowed)->first != until) slowed_.erase(*std::exchange(peer.slowed, std::nullopt));
   if (until && !peer.slowed) peer.slowed = slowed_.emplace(*until, peer.name);
-  if (!until && peer.slowed) slowed_.erase(*std::exchange(peer.slowed, std::nullopt));
 }
 
 // A connection that has to wait again is listed again, and is not resumed twice by one call.

@@ -110,10 +110,11 @@ Bytes Bundle::rights_of(const Asked& asked) const {
 }
 
 // A blocked client gets a pushed item before the pipeline's next pop can take it, so that pop ends a bundle.
+// Between sites, the coordinator refuses the bundle instead, and only if a client is blocked.
 bool Bundle::fits_beside_others(const Asked& asked) const {
   const Request &request = asked.request, &first = members_.front()->request;
   const bool takes_items = region::arg::Count::belongs_to(request.op) || request.op == Op::del;
-  if (takes_items && pushed_.contains(request.key)) return false;
+  if (takes_items && !takes_pops_ && pushed_.contains(request.key)) return false;
   // The coordinator cannot tell two transactions apart, and would take a delete in one and a push in the
   // other for the replacement of a list (rule 68).
   const auto is_deleted = [this](KeyView key) { return deleted_.contains(key); };

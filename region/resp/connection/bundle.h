@@ -28,7 +28,8 @@ class Bundle {
  public:
   static constexpr size_t kRequestsMax = 512;
 
-  explicit Bundle(const region::Access& access) : access_(access) {}
+  // See Node::bundles_pops.
+  Bundle(const region::Access& access, bool takes_pops) : access_(access), takes_pops_(takes_pops) {}
 
   // Returns false if the request has to travel without the earlier ones. It outlives the bundle.
   bool try_add(const Asked& asked);
@@ -43,6 +44,7 @@ class Bundle {
   bool fits_beside_others(const Asked& asked) const;
 
   const region::Access& access_;
+  const bool takes_pops_;
   Bytes rights_;  // All members have these rights to keys.
   std::vector<const Asked*> members_;
   const Asked* transaction_ = nullptr;  // The first transaction gives the bundle its flags and arguments.

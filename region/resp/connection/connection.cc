@@ -172,7 +172,7 @@ void Connection::tick(Instant now, std::vector<Asked>& asked) {
 }
 
 void Connection::resume(std::vector<Asked>& asked) {
-  admission_.resume();
+  pipeline_.gathers_until() ? pipeline_.end_gathering() : admission_.resume();
   go_on(asked);
 }
 

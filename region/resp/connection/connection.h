@@ -54,8 +54,12 @@ class Connection {
   // Answers a wrong password once its time has come, repeats a lone command that has found no room, and
   // renews holds.
   void tick(Instant now, std::vector<Asked>& asked);
-  // The next command waits until this time because of the user's limits. The owner then calls resume().
+  // The next command waits until this time because of the user's limits.
   const std::optional<Instant>& slowed_until() const { return admission_.slowed_until(); }
+  // The owner calls resume() at this time, because a gathering (request_order.h) or the wait above ends.
+  std::optional<Instant> resumes_at() const {
+    return pipeline_.gathers_until() ? pipeline_.gathers_until() : slowed_until();
+  }
   void resume(std::vector<Asked>& asked);
   // Ends the connection: commands in flight are answered, and a transaction that has begun is finished. Then
   // comes the error `why`, and the commands behind them are dropped.

@@ -79,6 +79,7 @@ void Pipeline::advance(std::vector<Asked>& asked) {
 }
 
 void Pipeline::release(std::vector<Asked>& asked) {
+  if (order_.gathers_until() && (ended_ || is_blocked())) order_.end_gathering();  // No command can join.
   order_.release(asked);
   if (replies_.held.empty()) return;
   while (auto wait = replies_.held.take_wait(session_, node_))

@@ -95,6 +95,8 @@ class Pipeline {
   bool is_interrupted() const { return is_interrupted_; }
   bool has_hung_up() const { return has_hung_up_; }
   bool may_hold_requests() const { return order_.may_hold_any(); }
+  std::optional<Instant> gathers_until() const { return order_.gathers_until(); }
+  void end_gathering() { order_.end_gathering(); }
   bool escapes_order(const Command& command, const std::vector<BytesView>& words) const;
   bool empty() const { return slots_.empty(); }
   size_t size() const { return slots_.size(); }

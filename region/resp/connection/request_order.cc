@@ -19,6 +19,10 @@ constexpr uint32_t kOrderedBit = 1U << 31;
 constexpr uint64_t kAnyKeys = 0, kUnordered = 1;
 // Requests on one key leave all at once if they would need more bundles than this.
 constexpr size_t kBundlesOfKeyMax = 8;
+// A gathering lasts for this part of the previous requests' time. A longer line of requests leaves at once.
+constexpr int64_t kGatheringsInFlight = 16;
+constexpr Duration kGatheringMin = Duration::millis(1), kGatheringMax = Duration::millis(20);
+constexpr size_t kGatheredMax = 128;
 
 // Returns whether the request makes an update unless it fails.
 bool always_updates(const Request& request) {
@@ -85,6 +89,7 @@ void RequestOrder::note_unrecorded(const Request& request, Record& record) {
 void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last) {
   Asked& one = asked.back();
   if (!uses_keys(one.request.op)) return;
+  if (node_.stretched && gates_.first() == gates_.end()) left_at_ = node_.statistics->now();
   const auto number = kOrderedBit | static_cast<uint32_t>(gates_.end());
   Record& record = gates_.add();
   record.number = std::exchange(one.number, number);
@@ -117,6 +122,8 @@ void RequestOrder::hold_if_needed(Record& record, std::vector<Asked>& asked, boo
   if (lane->second.held.empty() && !record.is_gated) due_.push_back(record.group);
   lane->second.held.push_back(std::move(one));
   asked.pop_back();
+  if (gathering_ && gathering_->group == record.group && lane->second.held.size() >= gathering_->expected)
+    end_gathering();
 }
 
 void RequestOrder::give_lanes_to_earlier() {
@@ -134,11 +141,26 @@ void RequestOrder::give_lanes_to_earlier() {
 
 // -- Sending
 
+// A client that shares its connection among tasks answers each reply with a further request. If the waiting
+// requests left at once, the tasks would form two convoys, and each would wait for the other's round trips.
+void RequestOrder::begin_gathering(uint64_t group, const Lane& lane) {
+  const size_t expected = lane.held.size() + std::max<size_t>(lane.bundled.size(), 1);
+  const Instant now = node_.statistics->now();
+  const Duration time = std::min(Duration{(now - left_at_).ns / kGatheringsInFlight}, kGatheringMax);
+  if (!gathering_ && expected > 1 && lane.held.size() < kGatheredMax && time >= kGatheringMin)
+    gathering_ = Gathering{group, expected, now + time};
+}
+
+void RequestOrder::end_gathering() {
+  if (gathering_) due_.push_back(gathering_->group);
+  gathering_.reset();
+}
+
 void RequestOrder::release_due(std::vector<Asked>& asked) {
   if (gates_.has_gated()) gates_.open(due_);
   for (const uint64_t group : due_) {
     const auto at = lanes_.find(group);
-    if (at == lanes_.end()) continue;
+    if (at == lanes_.end() || (gathering_ && gathering_->group == group)) continue;
     release_lane(at->second, asked);
     if (at->second.in_flight == 0 && at->second.held.empty()) lanes_.erase(at);
   }
@@ -150,6 +172,7 @@ void RequestOrder::release_lane(Lane& lane, std::vector<Asked>& asked) {
     const Record& next = record_of(lane.held.front());
     if (next.is_gated) return;
     if (lane.in_flight == 0) lane.has_unrecorded = lane.is_bulk = false;
+    if (lane.in_flight == 0 && node_.stretched) left_at_ = node_.statistics->now();
     if (next.writes && lane.has_unrecorded && !lane.is_bulk && protects_reply(lane.held.front().request))
       return;
     if (lane.in_flight > 0 ? next.key != lane.key || next.key == kAnyKeys : try_bundle(lane, asked)) return;
@@ -165,7 +188,7 @@ void RequestOrder::release_lane(Lane& lane, std::vector<Asked>& asked) {
 bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   const uint64_t first_key = record_of(lane.held.front()).key;
   if (lane.held.size() == 1 || first_key == kUnordered || !node_.placement.by_slots) return false;
-  Bundle bundle(*node_.access);
+  Bundle bundle(*node_.access, node_.bundles_pops());
   bool is_needed = first_key == kAnyKeys, has_unrecorded = false, saves_wait = false;
   auto end = lane.held.begin();
   for (; end != lane.held.end() && bundle.size() < lane.bundle_max; ++end) {
@@ -205,6 +228,8 @@ std::optional<uint32_t> RequestOrder::finish(uint32_t number, Response& response
   if (record.is_in_lane) {
     Lane& lane = lanes_.at(record.group);
     if (--lane.in_flight == 0) due_.push_back(record.group);
+    if (node_.stretched && lane.in_flight == 0 && response.outcome == region::Outcome::done)
+      begin_gathering(record.group, lane);
     if (region::is_outage(response)) refuse_lane(lane, response, others);
     if (!lane.bundled.empty()) {
       finish_bundle(lane, std::move(response), others);

@@ -8,7 +8,7 @@
 // - A write is not in flight behind an *unrecorded* request of its key, which may change nothing and then
 //   leaves no receipt. After a failover, such a request could neither be looked up nor be repeated.
 // - A queue entry waits for earlier writes of other groups (entry_gates.h). Only its own group waits with it.
-// - The oldest unanswered request is in flight after each call of release().
+// - The oldest unanswered request is in flight after each call of release(), unless its group is gathering.
 //
 // A key that is the name of its group, such as any untagged key of database 0, usually needs only a record.
 // Its group gets a lane when a request arrives that could use another key of the group, or that has to wait.
@@ -51,6 +51,11 @@ class RequestOrder {
   // Requires: the request with this number is in flight.
   bool is_bundle(uint32_t number) const;
   bool may_hold_any() const { return !lanes_.empty(); }
+  // The next bundle waits for further requests until this time. The owner then calls end_gathering().
+  std::optional<Instant> gathers_until() const {
+    return gathering_ ? std::optional(gathering_->until) : std::nullopt;
+  }
+  void end_gathering();
 
  private:
   using Ticket = EntryGates::Ticket;
@@ -64,6 +69,13 @@ class RequestOrder {
     bool is_bulk = false;         // Writes do not wait for unrecorded requests.
   };
 
+  struct Gathering {
+    uint64_t group = 0;
+    size_t expected = 0;  // The gathering ends early if the lane holds this many requests.
+    Instant until;
+  };
+
+  void begin_gathering(uint64_t group, const Lane& lane);
   Ticket ticket_of(uint32_t number) const;
   Record& record_of(const Asked& asked) { return gates_[ticket_of(asked.number)]; }
   void note_group(const Request& request, Record& record) const;
@@ -86,6 +98,8 @@ class RequestOrder {
   // This hash table lists the unrecorded requests by key, latest first. A link is a ticket plus one.
   std::array<Ticket, 32> unrecorded_{};
   Ticket in_lanes_until_ = 0;
+  std::optional<Gathering> gathering_;
+  Instant left_at_;         // In a stretched cluster, the latest request or bundle has left then.
   bool owes_lane_ = false;  // The latest request has left without a lane, because it was the only request.
 };
 

@@ -130,6 +130,8 @@ struct Node {
   std::function<bool()> copies_keys = [] { return true; };
   // Returns whether all nodes know arg::StoredTimes, arg::SourceIndex and the commands of version 0.6.
   std::function<bool()> has_format_15 = [] { return true; };
+  // Returns whether a pop may follow a push in one bundle, because the coordinator protects blocked clients.
+  std::function<bool()> bundles_pops = [] { return false; };
   // Returns the size limit of a cache, and 0 for any other database.
   std::function<uint64_t(uint8_t database)> cache_bytes_max = [](uint8_t) { return uint64_t{0}; };
   // Returns whether several keys can be read with one request.
