@@ -11,6 +11,7 @@ import threading
 import time
 
 from cluster import Cluster, ClusterTest, SharedClusterTest, insist, main, timed_out, wait_until
+from redis_server import await_blocked
 from resp_client import Client, Error
 
 SITES = "eu,us,ap"
@@ -38,6 +39,12 @@ class Commands(ClusterTest):
     def assert_refused(self, result, message):
         self.assertEqual(result.returncode, 1, result.args)
         self.assertIn(message, result.stderr)
+
+    def test_a_threshold_in_the_settings_keeps_its_meaning(self):
+        with Cluster(sites=SITES) as cluster:
+            cluster.add_settings("[slowlog]\nthreshold_us = 10000\n")
+            with Client(cluster.port("eu-1")) as client:
+                self.assertEqual(client.call("CONFIG", "GET", "slowlog-log-slower-than")[1], b"10000")
 
     def test_sites_are_cut_killed_and_addressed_by_name(self):
         with Cluster(sites=SITES) as cluster:
@@ -115,6 +122,30 @@ class Applications(SharedClusterTest):
             self.at_once(*[("EVAL", ADD_JOB, 3, "last", "jobs", "queue", n + i) for i in range(3)])
         numbers = [number for _ in range(10) for _, number in self.at_once(*[("BRPOP", "queue", 60)] * 3)]
         self.assertCountEqual(map(int, self.clients[0].call("HMGET", "jobs", *numbers)), range(30))
+
+    def test_a_pipeline_leaves_its_item_to_a_blocked_client(self):
+        worker, client = self.clients[1:]
+        for blocks, push, removal, left in (
+                ("BLPOP {} 0", "RPUSH {} job", "LPOP {}", None), ("BLPOP {} 0", "RPUSH {} job", "DEL {}", 0),
+                ("BZPOPMIN {} 0", "ZADD {} 1 job", "ZPOPMIN {}", []), ("BLPOP {} 0", "RPUSH {} job", "LRANGE {} 0 9", []),
+                ("BLPOP {} 0", "RPUSH {} job", "LMPOP 1 {} LEFT", None),
+                ("XREAD BLOCK 0 STREAMS {} $", "XADD {} * name job", "DEL {}", 1)):
+            with self.subTest(push=push, removal=removal):
+                worker.send(*blocks.format("awaited").split())
+                await_blocked(worker_site := self.connect("us"), 1)
+                worker_site.call("SET", "other", 1)  # The worker's wait reaches the coordinator first.
+                lines = ("SET other 2", push, removal, "SET other 3")
+                client.socket.sendall("".join(line.format("awaited") + "\r\n" for line in lines).encode())
+                self.assertEqual([client.read() for _ in lines][2], left)
+                self.assertIn("job", str(worker.read()))
+
+    def test_the_slow_log_allows_for_the_distance(self):
+        client, name = self.clients[0], "slowlog-log-slower-than"
+        self.assertEqual(client.call("CONFIG", "GET", name), [name.encode(), b"610000"])
+        self.addCleanup(client.call, "CONFIG", "SET", name, 610_000)
+        client.call("CONFIG", "SET", name, 10_000)
+        client.call("INCR", "timed")
+        self.assertEqual(client.call("SLOWLOG", "GET", 1)[0][3][:2], [b"incr", b"timed"])
 
     def test_a_logout_holds_at_once_at_every_site(self):
         for here, there in itertools.permutations(self.clients, 2):

@@ -11,6 +11,10 @@ writes each command had seen, and what a Python list does. It requires:
 The second part explores every order in which pushes, waits, wake-ups, lost messages and pops can follow each other.
 No client may wait for ever beside an item, and the clients that have waited longest are woken first. Without a
 fault, no later pop takes an item from a waiting client. The hold that ensures this must end even if a client has gone.
+A client may be woken before its item exists.
+
+The third part runs requests and the pops of woken clients in one batch. Each request must find what it would find in
+Redis, and one batch must serve all requests if enough clients were woken.
 
 Then each rule is left out in turn, and the program shows what goes wrong without it.
 """
@@ -28,7 +32,9 @@ DATA_MUTATIONS = ("a push goes by the clock alone", "an id lacks its node",
                   "a removal takes writes that it has not seen", "a removal is forgotten until its write arrives")
 WAIT_MUTATIONS = ("waits are not repeated", "a new wait does not look at the key", "the newest wait is woken first")
 HOLD_MUTATIONS = ("the hold begins only with the wake-up", "the hold ends with the wake-up",
-                  "the first woken pop ends the hold", "the hold has no timeout")
+                  "the first woken pop ends the hold", "the hold has no timeout", "a vain pop ends the hold")
+BATCH_MUTATIONS = ("a batch overlooks its own pushes", "a request's own push hides the earlier items",
+                   "a vain pop is not repeated")
 
 
 class Update(NamedTuple):
@@ -211,6 +217,7 @@ class Hold(NamedTuple):
     items: int = 0
     woken: int = 0
     reserved: int = 0  # This is the coordinator's count of the woken clients.
+    returning: int = 0  # Their pops have found nothing, and their new waits are under way.
 
 
 def is_held(state: Hold, mutation: str) -> bool:
@@ -221,13 +228,21 @@ def is_held(state: Hold, mutation: str) -> bool:
 def hold_steps(state: Hold, mutation: str) -> Iterator[Hold]:
     if state.pushes > 0:
         yield state._replace(pushes=state.pushes - 1, items=state.items + 1)
-    if state.asleep > 0 and state.items > state.woken:
+    if state.asleep > 0:
         yield state._replace(asleep=state.asleep - 1, woken=state.woken + 1, reserved=state.reserved + 1)
+    keeps = mutation != "a vain pop ends the hold"
+    if state.returning > 0:
+        yield state._replace(returning=state.returning - 1, asleep=state.asleep + 1,
+                             reserved=max(0, state.reserved - keeps))
     if state.woken > 0:
-        reserved = 0 if mutation == "the first woken pop ends the hold" else state.reserved - 1
-        yield state._replace(woken=state.woken - 1, items=state.items - 1, reserved=reserved)
+        reserved = 0 if mutation == "the first woken pop ends the hold" else max(0, state.reserved - 1)
+        if state.items > 0:
+            yield state._replace(woken=state.woken - 1, items=state.items - 1, reserved=reserved)
+        else:
+            yield state._replace(woken=state.woken - 1, returning=state.returning + 1,
+                                 reserved=state.reserved if keeps else reserved)
         yield state._replace(woken=state.woken - 1)  # The client's node dies.
-    elif state.reserved > 0 and mutation != "the hold has no timeout":
+    elif state.reserved > 0 and state.returning == 0 and mutation != "the hold has no timeout":
         yield state._replace(reserved=0)  # The model assumes that a living client pops before the timeout.
 
 
@@ -239,15 +254,56 @@ def check_hold(mutation: str) -> Optional[str]:
             if not following:
                 return "a pop is held back for ever"
         elif state.items > 0:
-            if state.items <= state.asleep + state.woken:
+            if state.items <= state.asleep + state.woken + state.returning:
                 return "a later pop takes the item of a waiting client"
             following.add(state._replace(items=state.items - 1))
         states += following.difference(states)
     return None
 
 
+def run_batch(requests: Tuple[str, ...], blocked: int, pops: int, mutation: str) -> List[List[int]]:
+    """Returns the lengths that each request of the batch reads. The letters of a request push and read. The batch
+    begins with the vain pops of some of the blocked clients, and ends at the first request that has to wait."""
+    items = 0
+    answers: List[List[int]] = []
+    for request in requests:
+        before, seen = items, []
+        for letter in request:
+            if letter == "p":
+                items += 1
+                before = 0 if mutation == "a request's own push hides the earlier items" else before
+            elif before > 0 and blocked > 0 and mutation != "a batch overlooks its own pushes":
+                return answers
+            else:
+                seen.append(items)
+        answers.append(seen)
+        served = 0 if mutation == "a vain pop is not repeated" else min(items, pops)
+        items, pops, blocked = items - served, pops - served, blocked - served
+    return answers
+
+
+def run_redis(requests: Tuple[str, ...], blocked: int) -> Iterator[List[int]]:
+    items = 0
+    for request in requests:
+        yield [items + request[:at].count("p") for at, letter in enumerate(request) if letter == "r"]
+        items += request.count("p")
+        items, blocked = max(0, items - blocked), max(0, blocked - items)
+
+
+def check_batches(mutation: str) -> Optional[str]:
+    for requests in itertools.product(("p", "r", "pr", "rp", "ppr"), repeat=3):
+        for pops, blocked in itertools.combinations_with_replacement(range(5), 2):
+            answers = run_batch(requests, blocked, pops, mutation)
+            if answers != list(run_redis(requests, blocked))[:len(answers)]:
+                return f"the requests {requests} read {answers} beside {blocked} blocked clients"
+            if pops == blocked and len(answers) < len(requests):
+                return f"the requests {requests} need several batches, although all pops have arrived"
+    return None
+
+
 def check(mutation: str, runs: int) -> Optional[str]:
-    if mutation not in DATA_MUTATIONS and (wrong := check_hold(mutation) or check_waits(mutation)):
+    if mutation not in DATA_MUTATIONS and (
+            wrong := check_hold(mutation) or check_batches(mutation) or check_waits(mutation)):
         return wrong
     return next(filter(None, (run_history(seed, mutation) for seed in range(runs))), None)
 
@@ -257,7 +313,7 @@ def main() -> int:
     wrong = check("", runs)
     print("the rules:", wrong or "hold")
     missed = 0
-    for mutation in DATA_MUTATIONS + WAIT_MUTATIONS + HOLD_MUTATIONS:
+    for mutation in DATA_MUTATIONS + WAIT_MUTATIONS + HOLD_MUTATIONS + BATCH_MUTATIONS:
         found = check(mutation, runs)
         print(f"{mutation}: {found or 'NOT NOTICED'}")
         missed += found is None

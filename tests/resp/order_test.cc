@@ -61,6 +61,37 @@ struct OrderFixture : Fixture {
 
 }  // namespace
 
+TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their round trips", "[resp]") {
+  const auto [lines, expected] = GENERATE(table<Bytes, Bytes>({
+      {"HGETALL a\nSMEMBERS b\nLRANGE c 0 -1\nZRANGE d 0 -1\nSUNION b e\n", "a*|"},
+      {"XADD a * f v\nXREADGROUP GROUP g c STREAMS a >\nXRANGE a - +\nSMOVE b c m\n", "a*|"},
+      {"LPUSH a 1\nRPOP a\nLPUSH b 1\nLMPOP 1 b LEFT\nZADD c 1 m\nDEL c\n", "a*|"},
+  }));
+  CAPTURE(lines);
+  OrderFixture f;
+  f.node.stretched = true;
+  f.node.bundles_pops = [] { return true; };
+  f.send_lines("SELECT 1\n" + lines);
+  CHECK(f.rounds() == expected);
+}
+
+TEST_CASE("order: tasks share a connection to a distant site, they form one convoy", "[resp]") {
+  OrderFixture f;
+  f.node.stretched = true;
+  f.send_lines("SELECT 1\n");
+  for (const char* lines : {"INCR a\n", "INCR b\n", "INCR c\n"}) f.send_lines(lines);
+  const Instant answered = f.node.statistics->now() + Duration::millis(80);
+  f.node.statistics->set_now(answered);
+  const Connection::Asked first = f.next();
+  f.answer(first, f.success_of(first.request));
+  REQUIRE(f.asked.empty());
+  REQUIRE(f.get().resumes_at() == answered + Duration::millis(5));
+  const bool task_returns = GENERATE(false, true);
+  task_returns ? f.send_lines("INCR a\n") : f.get().resume(f.asked);
+  CHECK(f.rounds() == "b*|");
+  CHECK(!f.get().resumes_at());
+}
+
 TEST_CASE("order: commands are pipelined, each leaves after those that it must follow", "[resp]") {
   const auto [lines, expected] = GENERATE(table<Bytes, Bytes>({
       {"SET a 1\nGET b\nSET a 2\n", "a b a|"},

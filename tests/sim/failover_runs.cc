@@ -329,6 +329,8 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: sites, home", home_moves_under_load},
       {"failover: sites, latency", sites_need_few_round_trips},
       {"failover: sites, busy key", busy_key_serves_all_sites},
+      {"failover: sites, queues", producers_share_round_trips},
+      {"failover: sites, woken", pops_alternate_with_requests},
       {"failover: sites, loss", packet_loss_causes_no_election},
       {"failover: slot map", slot_maps_follow},
       {"failover: pipelines", pipelines_survive_failovers},

@@ -291,15 +291,19 @@ void hold_grows_to_group(uint64_t seed) {
   expect(s.get(s.y, "b") == "2", "a transaction has written the key of a paused script");
 }
 
+OneGroup::Answer wait_for_jobs(OneGroup& s) {
+  return s.start(s.y, {.op = region::Op::await_items,
+                       .value = region::Wait{.connection = 1}.encode(),
+                       .args = {"jobs"},
+                       .by_user = true});
+}
+
 // A client of y waits for an item. It is woken, and then either moves the item or is gone (rule 43).
 void read_follows_push(uint64_t seed) {
   using region::Op;
   for (const bool moves : {true, false}) {
     OneGroup s(seed);
-    s.start(s.y, {.op = Op::await_items,
-                  .value = region::Wait{.connection = 1}.encode(),
-                  .args = {"jobs"},
-                  .by_user = true});
+    wait_for_jobs(s);
     s.start(s.x, {.op = Op::rpush, .key = "jobs", .args = {"job"}}, Duration::millis(20));
     const auto read = s.start(s.x, {.op = Op::llen, .key = "jobs"}, Duration::millis(20));
     region::Request move =
@@ -309,6 +313,41 @@ void read_follows_push(uint64_t seed) {
     s.finish({read});
     expect(read->number == (moves ? 0 : 1), "a read has overtaken a woken client");
   }
+}
+
+region::Response pop_as_woken(OneGroup& s) {
+  region::Request pop{.op = region::Op::lpop, .key = "jobs", .amount = 1};
+  pop.passes_holds = true;
+  return s.call(s.y, std::move(pop));
+}
+
+// The woken client takes its time. Scripts wait for it only if they would see its item (rule 43).
+void scripts_meet_woken_client(uint64_t seed) {
+  OneGroup s(seed);
+  wait_for_jobs(s);
+  const auto first = s.script({"a"}, "redis.call('RPUSH','jobs',1) return redis.call('LLEN','jobs')");
+  const auto push = s.script({"jobs"}, "redis.call('RPUSH','jobs',2)");
+  expect(OneGroup::is_done(push) && first->value == ":1\r\n", "a push has waited for a woken client");
+  const auto read = s.script({"b"}, "redis.call('RPUSH','jobs',3) return redis.call('LINDEX','jobs',0)");
+  pop_as_woken(s);
+  s.finish({read});
+  expect(read->value == "$1\r\n2\r\n", "a script has seen a woken client's item");
+}
+
+// A newly sent blocking pop takes the first item. The woken client is still blocked until its wait is back.
+void woken_client_finds_nothing(uint64_t seed) {
+  using region::Op;
+  OneGroup s(seed);
+  const auto push = [&] { s.call(s.x, {.op = Op::rpush, .key = "jobs", .args = {"job"}}); };
+  wait_for_jobs(s);
+  push();
+  s.call(s.x, {.op = Op::lpop, .key = "jobs", .value = Bytes(region::kPopMayBlock), .amount = 1});
+  expect(pop_as_woken(s).values.empty(), "an item is popped twice");
+  push();
+  const auto rival = s.start(s.x, {.op = Op::lpop, .key = "jobs", .amount = 1}, Duration::millis(20));
+  wait_for_jobs(s);
+  expect(pop_as_woken(s).values.size() == 1, "a later pop has taken the item of a returning client");
+  s.finish({rival}, Duration::millis(50));
 }
 
 const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules() {
@@ -329,6 +368,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: listing", script_lists_keys},
       {"schedule: expiry", further_key_expires},
       {"schedule: woken client", read_follows_push},
+      {"schedule: woken client, scripts", scripts_meet_woken_client},
+      {"schedule: vain pop", woken_client_finds_nothing},
       {"schedule: large hold", hold_grows_to_group},
       {"schedule: many expiries", [](uint64_t seed) { keys_keep_expiring(seed, "'DEL',i"); }},
       {"schedule: overwritten expiries", [](uint64_t seed) { keys_keep_expiring(seed, "'SET',i,''"); }},

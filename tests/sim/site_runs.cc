@@ -1,7 +1,10 @@
 #include "tests/sim/site_runs.h"
 
 #include <array>
+#include <functional>
 #include <map>
+#include <memory>
+#include <set>
 
 #include "tests/sim/site_load.h"
 
@@ -155,7 +158,112 @@ class SiteStage : public Stage {
   std::map<uint32_t, std::vector<std::pair<Instant, Instant>>> excused_;  // the outages of each site
 };
 
+constexpr int64_t kQueueRoundTripMs = 80;
+
+// Three sites have one node each, and batches have the limits of real nodes.
+WorldOptions queue_sites(uint64_t seed) {
+  WorldOptions out = distant_sites(5 * seed + 1, kQueueRoundTripMs, kQueueRoundTripMs);
+  out.clears.at_once_max = crdt::kClearedAtOnceMax;
+  return out;
+}
+
+// Replaces each # with the number.
+Bytes numbered(Bytes lines, size_t number) {
+  for (size_t at = 0; (at = lines.find('#')) != Bytes::npos;) lines.replace(at, 1, std::to_string(number));
+  return lines;
+}
+
+struct QueueLoad {
+  std::vector<Bytes> producers;  // The producers send these lines in turn.
+  Bytes worker;
+  int64_t percent_min;  // of the rate that one round trip at home and two elsewhere would allow
+};
+
+void expect_rate(uint64_t seed, const QueueLoad& load) {
+  constexpr uint32_t kProducers = 30, kWorkers = 90;
+  constexpr int64_t kRoundTrips = 40;
+  SiteStage at(queue_sites(seed));
+  RedisClient redis(at.world);
+  at.load.ask(0, "XGROUP CREATE log workers $ MKSTREAM");
+  size_t sent = 0;
+  int64_t answered = 0;
+  Bytes error;
+  // A client needs a millisecond for its next request, so it misses a batch that begins with the commit.
+  std::function<void(uint32_t)> go_on = [&](uint32_t client) {
+    const bool produces = client < kProducers;
+    const Bytes& lines = produces ? load.producers[client / 3 % load.producers.size()] : load.worker;
+    redis.send(client % 3, numbered(lines, ++sent), [&, client, produces](const RedisReply& reply) {
+      answered += produces ? 1 : 0;
+      if (!reply.is_done()) error = "an error: " + reply.error;
+      at.world.at(at.world.now() + Duration::millis(1), [&go_on, client] { go_on(client); });
+    });
+  };
+  for (uint32_t worker = 0; worker < kWorkers && !load.worker.empty(); ++worker) go_on(kProducers + worker);
+  at.world.run_for(Duration::seconds(1));
+  for (uint32_t producer = 0; producer < kProducers; ++producer) go_on(producer);
+  at.world.run_for(Duration::millis(kRoundTrips * kQueueRoundTripMs));
+  const int64_t percent = 100 * answered / (kRoundTrips * kProducers * 2 / 3);
+  const Bytes result =
+      load.producers.back() + " reaches " + std::to_string(percent) + "% of its rate " + error;
+  at.trace(result);
+  expect(error.empty() && percent >= load.percent_min, result);
+}
+
 }  // namespace
+
+void producers_share_round_trips(uint64_t seed) {
+  const Bytes pop = "BRPOP jobs 0";
+  for (const QueueLoad& load : std::vector<QueueLoad>{
+           {{"LPUSH jobs #"}, pop, 75},
+           {{"SADD queues jobs\nLPUSH jobs #"}, pop, 75},
+           {{"MULTI\nHSET job# state new\nLPUSH jobs #\nEXEC"}, "BRPOP urgent jobs 0", 75},
+           {{"MULTI\nINCR id\nLPUSH jobs #\nEXEC"}, "BLMOVE jobs active RIGHT LEFT 0", 75},
+           {{"EVAL \"redis.call('INCR', KEYS[1]) return redis.call('ZADD', KEYS[2], 0, '0')\" 2 id marker"},
+            "BZPOPMIN marker 0",
+            75},
+           {{"XADD log * job #", "MULTI\nINCR id\nXADD log * job #\nEXEC"},
+            "XREADGROUP GROUP workers one COUNT 1 BLOCK 0 STREAMS log >",
+            75},
+           {{"LPUSH jobs #", "LLEN jobs", "EXPIRE jobs 100"}, {}, 75},
+           {{"APPEND text #"}, {}, 75},
+           {{"LPUSH jobs #", "LLEN jobs"}, pop, 35},
+           {{"LPUSH jobs #\nEXPIRE jobs 100"}, pop, 25},
+           {{"MULTI\nLPUSH jobs #\nLTRIM jobs 0 999\nEXEC"}, pop, 35},
+           {{"EVAL \"redis.call('LPUSH', KEYS[1], #) return redis.call('LLEN', KEYS[1])\" 1 jobs"}, pop, 35}})
+    expect_rate(seed, load);
+}
+
+void pops_alternate_with_requests(uint64_t seed) {
+  constexpr size_t kClients = 30;
+  struct Case {
+    Bytes worker, request, last_word;
+  };
+  for (const Case& one : std::vector<Case>{
+           {"BLPOP jobs 0", "MULTI\nRPUSH jobs #\nLLEN jobs\nEXEC", "1"},
+           {"BLPOP urgent jobs 0", "MULTI\nSET job# new\nDEL jobs\nRPUSH jobs #\nEXEC", "1"},
+           {"BLMOVE jobs active LEFT LEFT 0", "MULTI\nRPUSH jobs #\nLLEN jobs\nEXEC", "1"},
+           {"BZPOPMIN jobs 0",
+            "EVAL \"redis.call('ZADD', 'jobs', #, #) return redis.call('ZCARD', 'jobs')\" 1 other#", "1"}}) {
+    SiteStage at(queue_sites(seed));
+    RedisClient redis(at.world);
+    std::set<Bytes> items;
+    size_t served = 0;
+    for (size_t i = 0; i < kClients; ++i)
+      redis.send(static_cast<uint32_t>(at.dice.below(3)), one.worker, [&](const RedisReply& reply) {
+        if (!reply.words.empty()) items.insert(reply.words.back());
+      });
+    at.world.run_for(Duration::millis(500));
+    for (size_t i = 0; i < kClients; ++i)
+      redis.send(static_cast<uint32_t>(at.dice.below(3)), numbered(one.request, i),
+                 [&](const RedisReply& reply) {
+                   served += !reply.words.empty() && reply.words.back() == one.last_word ? 1U : 0U;
+                 });
+    at.world.run_for(Duration::millis(12 * kQueueRoundTripMs));
+    expect(served == kClients && items.size() == kClients,
+           one.request + " is right " + std::to_string(served) + " times, and the workers have " +
+               std::to_string(items.size()) + " items");
+  }
+}
 
 void sites_survive_faults(uint64_t seed) {
   SiteStage at(jittering_sites(seed));

@@ -16,6 +16,11 @@ void home_moves_under_load(uint64_t seed);
 void sites_need_few_round_trips(uint64_t seed);
 // Requests that need one round trip each do not time out in the queue of their key.
 void busy_key_serves_all_sites(uint64_t seed);
+// Thirty producers reach most of the rate that their distance allows, whatever they send beside idle workers.
+void producers_share_round_trips(uint64_t seed);
+// Thirty requests each push an item and then look at or take the key's items. Each finds that a blocked
+// client has got the previous item, and together they need only a few round trips.
+void pops_alternate_with_requests(uint64_t seed);
 // One packet in a hundred is lost for an hour.
 void packet_loss_causes_no_election(uint64_t seed);
 

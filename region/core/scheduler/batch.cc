@@ -230,7 +230,7 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (steps_left == 0) return Progress::paused;
     const size_t bytes_before = reply_bytes();
     const bool is_independent = commands_->is_independent();
-    if (is_independent && draft_.takes_fed_items(**next))
+    if (arg::IsBundle::of(transaction) && !draft_.admit_in_bundle(**next, is_independent))
       return {Errc::refused, "a blocked client has to pop between these commands; send them separately"};
     if (is_independent && !script_) draft_.begin_program();
     if (effects_ != 0 && !script_)

@@ -30,8 +30,8 @@ class GroupDraft {
     virtual crdt::Replica& stored() = 0;
     // Sees each operation before it runs. Returns false if woken clients have to pop first (rule 43).
     virtual bool admit(const Request&) { return true; }
-    // Returns whether the operation would remove items that the running bundle has added for blocked clients.
-    virtual bool takes_fed_items(const Request&) const { return false; }
+    // Sees each request of a bundle before it runs. Returns false if blocked clients have to pop first.
+    virtual bool admit_in_bundle(const Request&, bool /*is_independent*/) { return true; }
     // Returns whether an operation has used a list that a blocked move should have changed first (rule 43).
     virtual bool has_overtaken_move() const { return false; }
 
@@ -104,8 +104,8 @@ class GroupDraft {
   bool has_writes() const { return savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes; }
   bool needs_several_updates() const { return needing_several_ > 0; }
   bool has_overtaken_move() const { return gate_ != nullptr && gate_->has_overtaken_move(); }
-  bool takes_fed_items(const Request& operation) const {
-    return gate_ != nullptr && gate_->takes_fed_items(operation);
+  bool admit_in_bundle(const Request& request, bool is_independent) {
+    return gate_ == nullptr || gate_->admit_in_bundle(request, is_independent);
   }
   size_t rows_changed() const { return rows_; }
   // These estimate the size of the buffered values of all keys, and of all keys but the first.

@@ -38,7 +38,8 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
   Result<Batch::Ran> ran = batch.run(waiter.request, seed, steps_left);
   if (!ran || ran->progress != Batch::Progress::paused) {
     types_before_.clear();
-    fed_.clear();
+    fed_sources_.clear();
+    pushed_.clear();
     has_overtaken_move_ = false;
   }
   return ran;
@@ -73,16 +74,25 @@ crdt::Type KeyBatch::type_of(const Key& key) {
 
 void KeyBatch::note_in_bundle(const Request& operation) {
   const AwaitedKeys& awaited = term_.work.awaited;
-  if (has_trait(operation.op, op_table::kAddsItems) || operation.op == Op::xadd) {
-    if (awaited.concerns(operation.key)) fed_.insert(operation.key);
-  } else if (!fed_.empty()) {
-    has_overtaken_move_ |= awaited.any_upstream(
-        operation.key, [&](KeyView key) { return fed_.contains(key) && awaited.has_blocked_move(key); });
+  if (has_trait(operation.op, op_table::kAddsItems)) {
+    if (awaited.has_blocked_move(operation.key)) fed_sources_.insert(operation.key);
+  } else if (!fed_sources_.empty()) {
+    has_overtaken_move_ |=
+        awaited.any_upstream(operation.key, [this](KeyView key) { return fed_sources_.contains(key); });
   }
 }
 
-bool KeyBatch::takes_fed_items(const Request& operation) const {
-  return (arg::Count::belongs_to(operation.op) || operation.op == Op::del) && fed_.contains(operation.key);
+// Only the ports of a stretched region bundle a push with a later pop, or with a command such as LRANGE,
+// which then travels as a transaction (rule 50).
+bool KeyBatch::admit_in_bundle(const Request& request, bool is_independent) {
+  if (!waits_.locks().is_distant() || runs_script(request.op)) return true;
+  if (has_trait(request.op, op_table::kAddsItems) || request.op == Op::xadd) {
+    if (is_independent && term_.work.awaited.concerns(request.key)) pushed_.insert(request.key);
+    return true;
+  }
+  if (!pushed_.contains(request.key)) return true;
+  if (arg::Count::belongs_to(request.op) || request.op == Op::del) return false;
+  return is_independent || batch.draft().peek_type(request.key) == crdt::Type::stream;
 }
 
 bool KeyBatch::add_part(const Request& part) {

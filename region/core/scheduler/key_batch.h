@@ -79,7 +79,7 @@ struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrite
   crdt::Replica& stored() override { return term_.partition.data(); }
   bool admit(const Request& operation) override;
   void note_in_bundle(const Request& operation);
-  bool takes_fed_items(const Request& operation) const override;
+  bool admit_in_bundle(const Request& request, bool is_independent) override;
   bool has_changed(const Key& key) const override { return changed_.contains(key); }
   crdt::Type type_of(const Key& key) override;
   bool has_overtaken_move() const override { return has_overtaken_move_; }
@@ -92,8 +92,10 @@ struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrite
   size_t bytes_ = 0;
   bool runs_bundle_ = false, has_overtaken_move_ = false;
   // These hold only keys on which clients block.
-  std::set<Key, KeyLess> changed_;          // by the requests that have ended
-  std::set<Key, KeyLess> fed_;              // The running bundle has added items to these keys.
+  std::set<Key, KeyLess> changed_;      // by the requests that have ended
+  std::set<Key, KeyLess> fed_sources_;  // The running bundle has pushed to these sources of blocked moves.
+  std::set<Key, KeyLess>
+      pushed_;  // Its commands outside of scripts and transactions have added to these keys.
   std::map<Key, crdt::Type> types_before_;  // The running request has found these types at its first use.
 };
 

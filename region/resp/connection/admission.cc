@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/resp/connection/lone_command.h"
 #include "region/resp/connection/pipelined_exec.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/one_group.h"
@@ -76,6 +77,7 @@ bool Admission::follows_all(const Command* command, const std::vector<BytesView>
   if (command == nullptr || !takes(command->arity, words.size())) return false;
   if (command->has(Command::kSetsQuorum) || follows_for_messages(*command, pipeline)) return true;
   if (pipeline.exec_group() && follows_pipelined_exec(*command, words, pipeline, node_)) return true;
+  if (joins_pipeline(*command, words, session, node_)) return false;
   if (pipeline.may_hold_requests() && command->has(Command::kBlocks | Command::kResets)) return true;
   if (command->routine == nullptr) return false;
   return looks_at_all_keys(*command) || pipeline.escapes_order(*command, words) ||

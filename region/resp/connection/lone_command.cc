@@ -52,6 +52,22 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
   return is_lone ? Isolation::lone_command : Isolation::none;
 }
 
+// A write joins only if its arguments bound its work. Larger writes need the patience of a lone command.
+bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                    const Node& node) {
+  if (!node.stretched || command.routine == nullptr || session.tracking || !node.takes_transactions() ||
+      command.has(Command::kOneStep | Command::kScript | Command::kIsolated) || is_atolls_own(command))
+    return false;
+  const auto is_block = [](BytesView word) { return equals(word, "block"); };
+  if (command.has(Command::kBlocks) && (!command.is_in("stream") || std::ranges::any_of(words, is_block)))
+    return false;
+  const bool is_bounded_write = command.has(Command::kPops | Command::kOnConsumers) ||
+                                (command.has(Command::kEnqueues) && command.has(Command::kMoves));
+  return (command.has(Command::kReadOnly) || is_bounded_write) &&
+         Transaction::bytes_of(words) <= kOneRequestBytesMax &&
+         key_of_sole_group(command, words, session.database, node.placement).has_value();
+}
+
 bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words) {
   if (command.has(Command::kLooksFirst)) return true;
   return (command.flags & (Command::kReadOnly | Command::kScript)) == Command::kReadOnly &&

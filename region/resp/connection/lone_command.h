@@ -21,6 +21,10 @@ enum class Isolation : uint8_t {
 // Returns what a coroutine needs in order to be atomic, as far as its arguments show.
 Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
                        const Node& node);
+// Returns whether a coroutine that has other commands beside it runs as Isolation::one_request instead. It
+// would otherwise have its connection to itself for a round trip between sites.
+bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                    const Node& node);
 // Whether a coroutine that asks a second time has to begin again as a transaction.
 bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words);
 // Whether the session has chosen to be served this command without a quorum, which a transaction needs.

@@ -177,7 +177,11 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
                                "found " + std::to_string(words.size()) + " arguments, expected at most " +
                                    std::to_string(kCoroutineArgumentsMax) + " in a command of several keys" +
                                    note_of_last_key(words)));
-  const Isolation isolation = execution_ ? Isolation::none : isolation_of(command, words, session_, node_);
+  const bool joins =
+      !execution_ && (!is_last_input_ || !slots_.empty()) && joins_pipeline(command, words, session_, node_);
+  const Isolation isolation = execution_ ? Isolation::none
+                              : joins    ? Isolation::one_request
+                                         : isolation_of(command, words, session_, node_);
   if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && isolation != Isolation::none)
     limits->charge(node_.statistics->now(), keys_of(command, words).size() - 1, 0);
   if (isolation == Isolation::lone_command)
@@ -196,7 +200,7 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
   conversation.may_restart = !execution_;
   if (execution_)
     conversation.left_out = execution_->keys_left_out();
-  else if (command.has(Command::kBlocks))
+  else if (command.has(Command::kBlocks) && !joins)
     conversation.blocking = {.connection = session_.id, .is_abandoned = ended_ && session_.id != 0};
   if (command.has(Command::kScript)) {
     conversation.grant = execution_ ? execution_->grant() : grant_of(node_, who, session_);
@@ -209,8 +213,8 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
     slot.run.begin(command, call, RunsOn::port);
   if (!converse(std::move(slot), asked)) return;
   // Later commands must wait, or they would overtake the requests that this command has yet to send.
-  if (!command.has(Command::kOneStep) || conversation.has_more_to_ask() || conversation.asks_again ||
-      escapes_order(command, words)) {
+  if (!(command.has(Command::kOneStep) || joins) || conversation.has_more_to_ask() ||
+      conversation.asks_again || escapes_order(command, words)) {
     barrier_ = &conversation;
     barrier_writes_ = command.has(Command::kWrite);
   }
