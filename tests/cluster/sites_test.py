@@ -127,7 +127,8 @@ class Applications(SharedClusterTest):
         worker, client = self.clients[1:]
         for blocks, push, removal, left in (
                 ("BLPOP {} 0", "RPUSH {} job", "LPOP {}", None), ("BLPOP {} 0", "RPUSH {} job", "DEL {}", 0),
-                ("BZPOPMIN {} 0", "ZADD {} 1 job", "ZPOPMIN {}", []), ("BLPOP {} 0", "RPUSH {} job", "LRANGE {} 0 9", []),
+                ("BZPOPMIN {} 0", "ZADD {} 1 job", "ZPOPMIN {}", []),
+                ("BLPOP {} 0", "RPUSH {} job", "LRANGE {} 0 9", []),
                 ("BLPOP {} 0", "RPUSH {} job", "LMPOP 1 {} LEFT", None),
                 ("XREAD BLOCK 0 STREAMS {} $", "XADD {} * name job", "DEL {}", 1)):
             with self.subTest(push=push, removal=removal):

@@ -6,6 +6,7 @@
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/transactions/key_commands.h"
+#include "region/resp/transactions/transaction_plan.h"
 
 namespace atolldb::resp {
 
