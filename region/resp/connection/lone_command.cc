@@ -57,8 +57,12 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
 bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
                     const Node& node) {
   if (!node.stretched || command.routine == nullptr || session.tracking || !node.takes_transactions() ||
-      command.has(Command::kOneStep | Command::kScript | Command::kIsolated) || is_atolls_own(command))
+      command.has(Command::kScript | Command::kIsolated) || is_atolls_own(command))
     return false;
+  // The ranges of these two types count as one step, but ask for further pages if they are long.
+  const bool may_page =
+      command.has(Command::kReadOnly) && (command.is_in("sorted-set") || command.is_in("stream"));
+  if (command.has(Command::kOneStep) && !may_page) return false;
   const auto is_block = [](BytesView word) { return equals(word, "block"); };
   if (command.has(Command::kBlocks) && (!command.is_in("stream") || std::ranges::any_of(words, is_block)))
     return false;
