@@ -36,7 +36,7 @@ from resp_client import Client  # noqa: E402
 SITES = ("eu", "us", "ap")
 ROUND_TRIP_SECONDS = 0.08
 PRODUCERS = 10  # at each site
-WARM_UP_SECONDS, PATIENCE_SECONDS = 2, 60
+PATIENCE_SECONDS = 60
 RATIO_MIN, SOAK_RATIO_MIN = 0.7, 0.98
 
 
@@ -49,6 +49,7 @@ class Library(NamedTuple):
     queue: str
     workers: dict[str, int]  # at each site
     blocks_once: bool = False  # The workers of a site share one blocked connection.
+    warm_up_seconds: int = 2
 
 
 def python_library(file: str, queue: str, workers: dict[str, int]) -> Library:
@@ -59,7 +60,7 @@ LIBRARIES = {
     "sidekiq": Library(["ruby", "sidekiq_jobs.rb"], ["sidekiq", "-r", "./sidekiq_jobs.rb", "-c", "{WORKERS}"],
                        "queue:default", {"idle": 30, "busy": 5}),
     "bullmq": Library(["node", "bullmq_jobs.mjs"], ["node", "bullmq_jobs.mjs", "work"], "bull:jobs:wait",
-                      {"idle": 30, "busy": 5}, blocks_once=True),
+                      {"idle": 30, "busy": 5}, blocks_once=True, warm_up_seconds=10),  # It starts jobs one by one.
     "rq": python_library("rq_jobs.py", "rq:queue:default", {"idle": 12, "busy": 4}),
     "celery": python_library("celery_tasks.py", "celery", {"idle": 4, "busy": 1}),
 }
@@ -164,7 +165,7 @@ def measure(server: Server, database: int, library: Library, workers: int, folde
         producers = [start(library.producer, site, port) for site, port in zip(SITES, server.ports)]
         if not comes_true(lambda: len({job.rpartition("-")[0] for job in jobs("SENT")}) == len(SITES) * PRODUCERS):
             raise SystemExit("some producers of {} have enqueued no job".format(server.name))
-        time.sleep(WARM_UP_SECONDS)
+        time.sleep(library.warm_up_seconds)
         before, began = [len(jobs(name)) for name in files], time.monotonic()
         time.sleep(seconds)
         enqueued, ran = ((len(jobs(name)) - count) / (time.monotonic() - began) for name, count in zip(files, before))
