@@ -14,6 +14,7 @@
 #include <deque>
 #include <functional>
 #include <list>
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -75,9 +76,11 @@ class ScriptTurns {
   bool is_busy() const { return steps_ >= kTransactionStepsAtOnce || !transactions_.empty(); }
   void add_transaction(Turn&& turn) { transactions_.push_back(std::move(turn)); }
   void add_paused(Turn&& turn) { paused_.push_back(std::move(turn)); }
+  void add_timed(Instant at, Turn&& turn) { timed_.emplace(at, std::move(turn)); }
   Instant due(Instant now) const {
     if (!new_.empty() || !transactions_.empty()) return now;
-    return paused_.empty() ? Instant::never() : std::max(resume_at_, now);
+    return std::min(paused_.empty() ? Instant::never() : std::max(resume_at_, now),
+                    timed_.empty() ? Instant::never() : std::max(timed_.begin()->first, now));
   }
   // Hands out the turns of one iteration of the event loop. `take_turn` reports its work to spend().
   void run(Instant now, const std::function<void(const Turn&)>& take_turn);
@@ -101,6 +104,7 @@ class ScriptTurns {
   void wake(std::optional<Turn>& waiting);
 
   std::deque<Turn> new_, transactions_, paused_;
+  std::multimap<Instant, Turn> timed_;
   std::list<std::optional<Turn>> line_;  // Each Place has an entry, which holds its turn while it waits.
   Instant resume_at_{INT64_MIN / 2};
   uint64_t steps_ = 0;
