@@ -1,6 +1,7 @@
 #include "region/core/routing/slot_owners.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -28,6 +29,11 @@ uint16_t owner_without_claim(std::span<const NodeNumber> replicas,
   for (const NodeNumber replica : replicas)
     if (const auto found = candidates.find(replica); found != candidates.end()) return found->second;
   return std::next(candidates.begin(), static_cast<ptrdiff_t>(partition % candidates.size()))->second;
+}
+
+// Two nodes can give their failovers the same number, so all fields take part in the order.
+auto order_of_failover(const topology::SentinelFailover& failover) {
+  return std::tuple(failover.number, failover.epoch, failover.from, failover.to);
 }
 
 bool is_closed_or_valid(const topology::Address& port) {
@@ -165,7 +171,7 @@ void SlotOwners::merge_services(const Leads& leads) {
     const auto known = map.failovers.find(failover.target);
     if (known == map.failovers.end()
             ? map.failovers.size() >= map.kFailoversMax || !topology::is_service_name(failover.target)
-            : std::pair(failover.number, failover.to) <= std::pair(known->second.number, known->second.to))
+            : order_of_failover(failover) <= order_of_failover(known->second))
       continue;
     map.failovers[failover.target] = failover;
     map.has_news = map.has_changed = true;
