@@ -68,7 +68,9 @@ class SlotStage : public Stage {
   // A client has asked another node for the primary.
   void cut_off(uint32_t machine) {
     world.sentinel_map((machine + 1) % world.machines()).askers["127.0.0.7"] = Instant::never();
+    add_services();
     watch(500, false);
+    expect_services_shared();
     for (uint32_t other = 0; other < world.machines(); ++other)
       if (other != machine) world.cut(machine, other);
     watch(2500, false);
@@ -93,6 +95,24 @@ class SlotStage : public Stage {
   }
 
  private:
+  // Each node is asked for a name of its own, and makes a failover that differs from the others in its epoch.
+  void add_services() {
+    for (uint32_t machine = 0; machine < world.machines(); ++machine) {
+      topology::SentinelMap& map = world.sentinel_map(machine);
+      map.names.insert(world.name(machine));
+      map.failovers["db1"] = {.target = "db1", .number = 1, .epoch = machine};
+      map.has_news = true;
+    }
+  }
+
+  void expect_services_shared() const {
+    for (uint32_t machine = 0; machine < world.machines(); ++machine) {
+      const topology::SentinelMap& map = world.sentinel_map(machine);
+      expect(map.names.size() == world.machines(), "a Sentinel lacks a service name");
+      expect(map.failovers.at("db1").epoch + 1 == world.machines(), "the Sentinels disagree on a failover");
+    }
+  }
+
   void expect_no_dismissal() const {
     for (uint32_t machine = 0; machine < world.machines(); ++machine)
       expect(!world.sentinel_map(machine).must_dismiss, "a node dismisses its clients without a new outage");

@@ -54,7 +54,7 @@ void SlotOwners::on(NodeNumber from, uint32_t process, const Leads& leads) {
                      heard.leads.takes_clients != leads.takes_clients;
   heard = {process, leads};
   heard.leads.names = {};
-  if (node_.host.sentinel_map) merge_services(leads);
+  if (node_.host.sentinel_map && !canary("sentinel_services_unshared")) merge_services(leads);
   if (node_.host.sentinel_map && !canary("sentinel_clients_unreported")) note_askers(leads);
   if (std::exchange(peer.withdraws, leads.withdraws) != leads.withdraws) told_.erase(from);
   if (has_new_claims_ || leads.withdraws || own_.withdraws) tick();
