@@ -130,6 +130,8 @@ class Applications(SharedClusterTest):
                 ("BZPOPMIN {} 0", "ZADD {} 1 job", "ZPOPMIN {}", []),
                 ("BLPOP {} 0", "RPUSH {} job", "LRANGE {} 0 9", []),
                 ("BLPOP {} 0", "RPUSH {} job", "LMPOP 1 {} LEFT", None),
+                ("BLPOP {} 0", "RPUSH {} job", "LLEN {}", 0), ("BLPOP {} 0", "RPUSH {} job", "LREM {} 0 job", 0),
+                ("BLPOP {} 0", "RPUSH {} job", "EVAL return(redis.call([[LPOP]],KEYS[1])) 1 {}", None),
                 ("XREAD BLOCK 0 STREAMS {} $", "XADD {} * name job", "DEL {}", 1)):
             with self.subTest(push=push, removal=removal):
                 worker.send(*blocks.format("awaited").split())

@@ -75,6 +75,15 @@ TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their 
   CHECK(f.rounds() == expected);
 }
 
+TEST_CASE("order: a stretched cluster has an older node, a pop does not join the bundle of a push",
+          "[resp]") {
+  OrderFixture f;
+  f.node.stretched = true;
+  f.send_lines("SELECT 1\nLPUSH a 1\nLMPOP 1 a LEFT\n");
+  REQUIRE(f.asked.size() == 1);
+  CHECK(f.asked.front().request.op == region::Op::lpush);
+}
+
 TEST_CASE("order: tasks share a connection to a distant site, they form one convoy", "[resp]") {
   OrderFixture f;
   f.node.stretched = true;

@@ -321,17 +321,16 @@ region::Response pop_as_woken(OneGroup& s) {
   return s.call(s.y, std::move(pop));
 }
 
-// The woken client takes its time. Scripts wait for it only if they would see its item (rule 43).
+// The woken client takes its time. A script sees the items that it has pushed, but no earlier ones (rule 43).
 void scripts_meet_woken_client(uint64_t seed) {
   OneGroup s(seed);
   wait_for_jobs(s);
   const auto first = s.script({"a"}, "redis.call('RPUSH','jobs',1) return redis.call('LLEN','jobs')");
-  const auto push = s.script({"jobs"}, "redis.call('RPUSH','jobs',2)");
-  expect(OneGroup::is_done(push) && first->value == ":1\r\n", "a push has waited for a woken client");
-  const auto read = s.script({"b"}, "redis.call('RPUSH','jobs',3) return redis.call('LINDEX','jobs',0)");
+  expect(first->value == ":1\r\n", "a script has not seen its own item");
+  const auto second = s.script({"b"}, "return redis.call('RPUSH','jobs',2)");
   pop_as_woken(s);
-  s.finish({read});
-  expect(read->value == "$1\r\n2\r\n", "a script has seen a woken client's item");
+  s.finish({second});
+  expect(second->value == ":1\r\n", "a script has counted a woken client's item");
 }
 
 // A newly sent blocking pop takes the first item. The woken client is still blocked until its wait is back.

@@ -1,5 +1,7 @@
 #include "region/core/scheduler/key_batch.h"
 
+#include <algorithm>
+
 #include "region/core/operations/handlers.h"
 #include "region/request/arguments.h"
 
@@ -46,7 +48,8 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
 }
 
 // A request may use the items that it has added itself, because Redis serves blocked clients only between
-// commands. A removal or a locked transaction that has begun cannot wait any more.
+// commands. A removal or a locked transaction that has begun cannot wait any more. Between sites, a push does
+// not wait either, because a queue would then get only one job for each round trip.
 bool KeyBatch::admit(const Request& operation) {
   AwaitedKeys& awaited = term_.work.awaited;
   if (!awaited.concerns_any()) return true;
@@ -55,10 +58,9 @@ bool KeyBatch::admit(const Request& operation) {
   if (!locks.yields_to_woken(running_->request) || running_->removal ||
       has_flag(running_->request, TransactionFlag::continues))
     return true;
-  if (is_plain_push(operation)) {
-    if (awaited.concerns(operation.key)) type_of(operation.key);
-    return true;
-  }
+  // The type is recorded before the first write, or a renewed wait would undo a long request again and again.
+  if (!reads_key(operation.op) && awaited.concerns(operation.key)) type_of(operation.key);
+  if (locks.is_distant() && is_plain_push(operation)) return true;
   if (!locks.waits_for_woken(running_->asker(true), operation.key, operation.op == Op::del, this))
     return true;
   running_->reserved_key = operation.key;
@@ -83,16 +85,21 @@ void KeyBatch::note_in_bundle(const Request& operation) {
 }
 
 // Only the ports of a stretched region bundle a push with a later pop, or with a command such as LRANGE,
-// which then travels as a transaction (rule 50).
+// which then travels as a transaction (rule 50). Only DEL has to wait for the readers of a stream.
 bool KeyBatch::admit_in_bundle(const Request& request, bool is_independent) {
-  if (!waits_.locks().is_distant() || runs_script(request.op)) return true;
+  if (!waits_.locks().is_distant()) return true;
   if (has_trait(request.op, op_table::kAddsItems) || request.op == Op::xadd) {
     if (is_independent && term_.work.awaited.concerns(request.key)) pushed_.insert(request.key);
     return true;
   }
-  if (!pushed_.contains(request.key)) return true;
-  if (arg::Count::belongs_to(request.op) || request.op == Op::del) return false;
-  return is_independent || batch.draft().peek_type(request.key) == crdt::Type::stream;
+  if (pushed_.empty()) return true;
+  const auto has_pushed_item = [&](KeyView key) {
+    return pushed_.contains(key) &&
+           (request.op == Op::del || batch.draft().peek_type(key) != crdt::Type::stream);
+  };
+  if (runs_script(request.op))
+    return std::ranges::none_of(declared_keys_of(request), has_pushed_item, &DeclaredKey::key);
+  return (is_independent && request.op == Op::expire) || !has_pushed_item(request.key);
 }
 
 bool KeyBatch::add_part(const Request& part) {

@@ -94,8 +94,7 @@ struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrite
   // These hold only keys on which clients block.
   std::set<Key, KeyLess> changed_;      // by the requests that have ended
   std::set<Key, KeyLess> fed_sources_;  // The running bundle has pushed to these sources of blocked moves.
-  std::set<Key, KeyLess>
-      pushed_;  // Its commands outside of scripts and transactions have added to these keys.
+  std::set<Key, KeyLess> pushed_;       // Its plain commands have added items to these keys.
   std::map<Key, crdt::Type> types_before_;  // The running request has found these types at its first use.
 };
 

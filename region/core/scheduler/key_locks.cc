@@ -45,8 +45,9 @@ bool may_take_from_woken(const Request& request) {
          !arg::MayBlock::of(request) && !arg::IsWoken::of(request);
 }
 
-// Only its operations show whether a script or transaction uses reserved items. A transaction that takes a
-// lock waits in advance, because its later requests cannot wait.
+// Only its operations show whether a script or transaction uses reserved items. Trying it is cheaper than
+// waiting only between sites. A transaction that takes a lock waits in advance, because its later requests
+// cannot wait.
 bool is_checked_by_operation(const Request& request) {
   return (runs_script(request.op) || is_transaction(request.op)) && !is_uncommitted(request) &&
          !has_flag(request, TransactionFlag::goes_on);
@@ -124,8 +125,8 @@ bool KeyLocks::must_not_begin(const Asker& asker, const Key& key) const {
   if (!gatherings.empty() && !reads_key(request.op) && !is_of_holder(request) &&
       gatherings.delays(key, node_.now.monotonic))
     return true;
-  return work_.awaited.may_reserve_any() && !is_checked_by_operation(request) && yields_to_woken(request) &&
-         waits_for_woken(asker, key, request.op == Op::del);
+  return work_.awaited.may_reserve_any() && !(is_distant() && is_checked_by_operation(request)) &&
+         yields_to_woken(request) && waits_for_woken(asker, key, request.op == Op::del);
 }
 
 bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {

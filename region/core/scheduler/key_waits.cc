@@ -64,7 +64,7 @@ bool KeyWaits::may_join_guarded(const Waiter& waiter) const {
   constexpr size_t kJoiningBytesMax = 32U << 10;
   const Request& request = waiter.request;
   // A draft has to copy the value that APPEND extends, which is cheaper only than a round trip between sites.
-  const uint32_t costly = locks_.is_distant() ? kAudited : kNeedsUnchanged;
+  const uint32_t costly = locks_.is_distant() ? 0U : kNeedsUnchanged;
   if (info_of(request.op).site != OpSite::value || request.op == Op::set_context ||
       has_trait(request.op, kBatched | costly | kShowsSiblings | kRemovesIfEmpty) ||
       (step_of(request) != MoveStep::none && !is_plain_move(request)) || request.passes_holds ||

@@ -53,10 +53,11 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
   return is_lone ? Isolation::lone_command : Isolation::none;
 }
 
-// A write joins only if its arguments bound its work. Larger writes need the patience of a lone command.
+// A write joins only if its arguments bound its work. Larger writes need the patience of a lone command. An
+// older coordinator would let a joined command take the item that its bundle has pushed for a blocked client.
 bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
                     const Node& node) {
-  if (!node.stretched || command.routine == nullptr || session.tracking || !node.takes_transactions() ||
+  if (!node.stretched || command.routine == nullptr || session.tracking || !node.bundles_pops() ||
       command.has(Command::kScript | Command::kIsolated) || is_atolls_own(command))
     return false;
   // The ranges of these two types count as one step, but ask for further pages if they are long.
