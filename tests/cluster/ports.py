@@ -6,7 +6,7 @@ import socket
 # Below the ports that the kernel gives to outgoing connections; tests/wan/free_port.cc has those below these. A
 # cluster spreads over up to seven ranges, 1000 ports apart, so 7000 ports hold three clusters of up to three regions.
 FIRST, END, SPAN, CLUSTER_PORTS, REGIONS_MAX = 11700, 32700, 7000, 300, 3
-CLUSTER_PORT_OFFSET, SENTINEL_PORT_OFFSET, REPLICA_PORT_OFFSET = 55, 26, 75
+CLUSTER_PORT_OFFSET, SENTINEL_PORT_OFFSET, REPLICA_PORT_OFFSET = 55, 35, 75
 RANGES = (0, 1000, 2000, 3000, 4000, 5000, 6000)
 BASES = [span + CLUSTER_PORTS * part for span in range(FIRST, END, SPAN) for part in range(3)]
 

@@ -43,7 +43,7 @@ constexpr const char* kHealingSection =
     "out_after_s = 600\n";
 // A development cluster keeps its further ports among the 100 Redis ports of each region, so that it needs no
 // further range. The offsets are not round, because the base ports of other clusters usually are.
-constexpr PortOffsets kDevOffsets{55, 26, 75};
+constexpr PortOffsets kDevOffsets{55, 35, 75};
 
 struct PortSection {
   const char* name;
