@@ -160,6 +160,8 @@ class CommandRules(SharedClusterTest):
             self.assertEqual(self.server_rights(app), rights, rules)
             self.set_rules("reset on >secret ~* " + self.admin.call("ACL", "GETUSER", "app")[5].decode())
             self.assertEqual(self.server_rights(app), rights, rules)
+            listed = json.loads(as_root(self.cluster, "access", "list", "--cluster", "--json"))["users"]
+            self.assertIn("info", next(user for user in listed if user["name"] == "app")["node_commands"])
             self.admin.call("ACL", "DELUSER", "app")
             with open(self.cluster.root + "/users.acl", "w") as file:
                 file.write(f"user app on >secret ~* {rules}\n")

@@ -360,6 +360,12 @@ bool may_run_on_server(const region::Access& access, region::Who who, BytesView 
          (rules_name(user->commands, *action) || std::ranges::count(server_actions_of(*user), name) > 0);
 }
 
+std::vector<std::string> granted_server_actions(const User& user) {
+  std::vector<std::string> names = server_actions_of(user);
+  std::erase_if(names, [&](const std::string& name) { return !rules_allow_all(user.commands, name); });
+  return names;
+}
+
 void set_server_actions(User& user, std::vector<std::string> names) {
   if (names == server_actions_of(user)) return;
   AclRules rules = permissions_of(user);

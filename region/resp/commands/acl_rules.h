@@ -69,6 +69,8 @@ Result<region::User> with_acl_rules(region::User user, std::span<const BytesView
                                     const PasswordHash& hash, bool is_upgraded = true);
 // Returns whether a permission or a rule lets the user run the entry of kServerActions with this name.
 bool may_run_on_server(const region::Access& access, region::Who who, BytesView name);
+// Returns the server actions that ACL SETUSER or an import has granted. User::commands does not show these.
+std::vector<std::string> granted_server_actions(const region::User& user);
 // Replaces the server actions that the user's ACL rules have granted.
 void set_server_actions(region::User& user, std::vector<std::string> names);
 // A users file holds only User::commands, so this names the granted server actions there. Returns false for a

@@ -4,6 +4,7 @@
 #include <iostream>
 
 #include "crdt/base/printable.h"
+#include "region/resp/commands/acl_rules.h"
 #include "region/resp/dispatch/command_rules.h"
 #include "tools/atoll/access/access_edit.h"
 #include "tools/atoll/access/access_target.h"
@@ -39,6 +40,9 @@ void print_users(const region::AccessRules& rules, nlohmann::ordered_json facts,
   const bool has_commands =
       std::ranges::any_of(rules.users, [](const region::User& one) { return !one.commands.empty(); });
   if (has_commands) columns.push_back({"commands"});
+  const bool has_grants = std::ranges::any_of(
+      rules.users, [](const region::User& one) { return !resp::granted_server_actions(one).empty(); });
+  if (has_grants) columns.push_back({"node commands"});
   Table table(columns);
   nlohmann::ordered_json users = nlohmann::ordered_json::array();
   for (const region::User& user : rules.users) {
@@ -63,6 +67,10 @@ void print_users(const region::AccessRules& rules, nlohmann::ordered_json facts,
     if (has_regions) cells.push_back(std::to_string(std::max<int>(1, user.regions)));
     if (has_commands) cells.push_back(resp::as_one_list(user.commands));
     if (!user.commands.empty()) users.back()["commands"] = cells.back();
+    const std::vector<std::string> grants = resp::granted_server_actions(user);
+    if (has_grants)
+      cells.push_back(grants.size() == resp::kServerActions.size() ? "all" : list_of_names(grants));
+    if (!grants.empty()) users.back()["node_commands"] = grants;
     table.add(std::move(cells));
   }
   facts["users"] = std::move(users);
