@@ -38,6 +38,7 @@ struct SentinelMap {
     Address sentinel = {}, replica = {};  // The port is 0 if the node does not open it.
     std::string site = {};                // This is empty unless the cluster is stretched.
     bool shares_failovers = true;         // Version 0.6 does not.
+    bool is_reachable = true;
   };
 
   explicit SentinelMap(const SlotMap::Member& self) : members{Member{self}} {}

@@ -136,8 +136,9 @@ class Protocol(SentinelTest):
                       info(sentinel)["master0"])
         self.assertEqual([sentinel.call("ROLE")[0], client.call("ROLE")[0]], [b"sentinel", b"master"])
         client.call("SET", "k", "v")
-        for line in ("GET k", "MGET k k", "SET k w", "SELECT 1", "MULTI", "EVAL return 0", "CLIENT TRACKING ON"):
+        for line in ("GET k", "MGET k k", "SET k w", "SELECT 1", "MULTI", "EVAL return 0", "CLIENT LIST"):
             self.assertIn("ERR unknown", str(sentinel.call(*line.split())))
+        self.assertEqual(sentinel.call("CLIENT", "TRACKING", "ON", "OPTIN"), "OK")
         replicas = [int(fields(one)["port"]) for one in sentinel.call("SENTINEL", "REPLICAS", "mymaster")]
         self.assertEqual(sorted(replicas), [self.cluster.replica_port(n) for n in self.cluster.names() if n != primary])
         with Client(replicas[0]) as replica:
@@ -202,6 +203,24 @@ class Protocol(SentinelTest):
         self.await_switch(listener, "site-us", "us-1")
         self.cluster.start("us-1")
         self.assertEqual(self.primary("site-us"), "us-1")
+
+    @long_only
+    def test_a_cut_off_site_sends_clients_to_another_site(self):
+        self.cluster = self.enterContext(Cluster(sites="eu,us,ap", nodes=2, partitions=4))
+        self.primary("site-ap")
+        self.cluster.cut("ap")
+        elsewhere = [self.cluster.port(node) for node in self.cluster.names() if not node.startswith("ap")]
+
+        def names_another_site(node):
+            with contextlib.suppress(EOFError, OSError), Client(self.cluster.sentinel_port(node)) as client:
+                listed = [fields(one)["flags"] for one in client.call("SENTINEL", "MASTERS")]
+                primary = fields(client.call("SENTINEL", "MASTER", "site-ap"))
+                others = {fields(one)["flags"] for one in client.call("SENTINEL", "SENTINELS", "site-ap")}
+                return "s_down" in listed[0] and others == {"sentinel"} and \
+                    primary["flags"] == "master" and int(primary["port"]) in elsewhere
+
+        for node in ("ap-1", "ap-2"):
+            wait_until(node + " names a node of another site", lambda: names_another_site(node))
 
     @long_only
     def test_replies_have_the_form_of_a_real_sentinel(self):

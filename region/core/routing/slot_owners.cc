@@ -233,7 +233,8 @@ void SlotOwners::assign(topology::SentinelMap& map) const {
                            leads.sentinel,
                            leads.replica,
                            {},
-                           leads.names_digest != 0});
+                           leads.names_digest != 0,
+                           leads_of(number) != nullptr});
   }
   if (node_.home().stretched) {
     map.sites = topology::sites_of(node_.topology);

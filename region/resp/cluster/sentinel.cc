@@ -98,14 +98,15 @@ Sentinel::Choice Sentinel::usual_primary_of(const Service& service) const {
   return {local != nullptr ? local : leader};
 }
 
-// This node cannot serve, but any other node that works serves every key. The last known primary is preferred
-// unless some node is known to work.
+// This node cannot serve, but any other node that works serves every key. A reachable node that takes no
+// clients shares this node's outage, so an unreachable node is the better guess.
 const Sentinel::Member* Sentinel::guess_primary(const Service& service) const {
   const auto others = std::span(map_->members).subspan(1);
   if (others.empty()) return nullptr;
   const auto last = announced_.find(target_of(service));
   return &*std::ranges::max_element(others, {}, [&](const Member& member) {
-    return std::tuple(member.takes_clients, last != announced_.end() && last->second.node == member.number,
+    return std::tuple(member.takes_clients, !member.is_reachable,
+                      last != announced_.end() && last->second.node == member.number,
                       member.site == service.site);
   });
 }
@@ -170,6 +171,7 @@ Status Sentinel::fail_over(const Service& service) {
 void Sentinel::note_client(Session& session) {
   if (session.id == 0) return;
   session.has_asked_sentinel = true;
+  has_guessed_ |= !has_quorum();
   if (session.endpoint.role != Role::sentinel) map_->has_news |= map_->names.emplace(kStandaloneMark).second;
   if (map_->askers.size() < topology::SentinelMap::kAskersMax)
     map_->askers[ShownMaps::host_of(session.endpoint.peer)] = Instant::never();
@@ -222,13 +224,14 @@ void Sentinel::add_switches(const std::vector<Service>& services, std::vector<pu
     const Announced& before = announced_[target];
     const Announced& now =
         next[target] = {primary.number, announced_form(primary.address), failovers_of(service)};
-    if (before.address == now.address) continue;
+    if (before.address == now.address && !has_guessed_) continue;
     has_failed_over_ |= before.node == self().number && before.failover != now.failover;
     const std::string& old = before.address.empty() ? now.address : before.address;
     events.push_back(
         {pubsub::Kind::channel, Bytes(kSwitchChannel), service.name + " " + old + " " + now.address});
   }
   announced_ = std::move(next);
+  has_guessed_ = false;
 }
 
 // Libraries that read from replicas reload their list after these events.

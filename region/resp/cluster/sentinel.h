@@ -88,6 +88,7 @@ class Sentinel {
   std::map<std::string, Announced> announced_;  // by the target of a service
   std::map<NodeNumber, bool> announced_up_;
   bool has_failed_over_ = false;
+  bool has_guessed_ = false;  // A client has asked without a quorum, so all primaries are announced again.
 };
 
 }  // namespace atolldb::resp

@@ -31,8 +31,9 @@ void write_instance(Call& call, BytesView name, const Sentinel::Member& member,
                         {"link-refcount", "1"},
                         {"last-ping-sent", "0"},
                         {"last-ok-ping-reply", "0"},
-                        {"last-ping-reply", "0"},
-                        {"down-after-milliseconds", "1500"}};
+                        {"last-ping-reply", "0"}};
+  if (!is_up) fields.emplace_back("s-down-time", "0");  // rueidis reads this field instead of the flags.
+  fields.emplace_back("down-after-milliseconds", "1500");
   if (role != "sentinel")
     fields.insert(fields.end(),
                   {{"info-refresh", "0"}, {"role-reported", role}, {"role-reported-time", "0"}});
@@ -60,11 +61,10 @@ bool close_without_primary(Call& call, const Sentinel::Service& service) {
   return true;
 }
 
-void write_service(Call& call, const Sentinel::Service& service) {
-  if (close_without_primary(call, service)) return;
+void write_service(Call& call, const Sentinel::Service& service, bool is_up) {
   const Sentinel& sentinel = *call.node.sentinel;
   const Sentinel::Member& primary = *sentinel.primary_of(service);
-  write_instance(call, service.name, primary, primary.address, "master", primary.takes_clients,
+  write_instance(call, service.name, primary, primary.address, "master", is_up,
                  {{"config-epoch", std::to_string(sentinel.epoch_of(service))},
                   {"num-slaves", std::to_string(sentinel.replicas_of(service).size())},
                   {"num-other-sentinels", std::to_string(other_sentinels(call).size())},
@@ -73,12 +73,19 @@ void write_service(Call& call, const Sentinel::Service& service) {
                   {"parallel-syncs", "1"}});
 }
 
+// node-redis and Lettuce ask no other Sentinel if this primary is down, so a guessed primary counts as up.
+void describe_service(Call& call, const Sentinel::Service& service) {
+  if (!close_without_primary(call, service)) write_service(call, service, true);
+}
+
+// The libraries that use this list ask their next Sentinel if a primary is down.
 void list_services(Call& call) {
   call.node.sentinel->note_client(call.session);
   const std::vector<Sentinel::Service> services = call.node.sentinel->listed_services();
   if (close_without_primary(call, services.front())) return;
   call.reply.array(services.size());
-  for (const Sentinel::Service& service : services) write_service(call, service);
+  for (const Sentinel::Service& service : services)
+    write_service(call, service, call.node.sentinel->primary_of(service)->takes_clients);
 }
 
 void write_primary_address(Call& call, const Sentinel::Service& service) {
@@ -89,13 +96,14 @@ void write_primary_address(Call& call, const Sentinel::Service& service) {
   call.reply.bulk(std::to_string(address.port));
 }
 
+// Libraries forget the Sentinels that are down, and must not be left with only a node that is cut off.
 void list_other_sentinels(Call& call, const Sentinel::Service& /*service*/) {
   const std::vector<const Sentinel::Member*> others = other_sentinels(call);
   call.reply.array(others.size());
   for (const Sentinel::Member* other : others)
     write_instance(call, member_id(call.node, *other), *other,
                    other->sentinel.port != 0 ? other->sentinel : other->address, "sentinel",
-                   other->takes_clients,
+                   other->takes_clients || !call.node.sentinel->has_quorum(),
                    {{"last-hello-message", "0"}, {"voted-leader", "?"}, {"voted-leader-epoch", "0"}});
 }
 
@@ -161,11 +169,11 @@ constexpr Subcommand kOfSentinel[] = {
     {"failover", 3, "<name>", fail_over_service, kAdmin},
     {"get-master-addr-by-name", 3, "<name>", about_service<write_primary_address>},
     {"get-primary-addr-by-name", 3, "<name>", about_service<write_primary_address>},
-    {"master", 3, "<name>", about_service<write_service>},
+    {"master", 3, "<name>", about_service<describe_service>},
     {"masters", 2, "", list_services},
     {"myid", 2, "", write_sentinel_id},
     {"primaries", 2, "", list_services},
-    {"primary", 3, "<name>", about_service<write_service>},
+    {"primary", 3, "<name>", about_service<describe_service>},
     {"replicas", 3, "<name>", about_service<list_replicas>},
     {"sentinels", 3, "<name>", about_service<list_other_sentinels>},
     {"slaves", 3, "<name>", about_service<list_replicas>}};
@@ -236,7 +244,13 @@ std::vector<Subcommand> own_client_subcommands() {
   std::vector<Subcommand> own;
   for (const char* name : {"id", "getname", "setname", "setinfo", "capa", "info", "no-evict", "no-touch"})
     own.push_back(*find_subcommand(*find_command("client"), name));
+  // rueidis turns tracking on at every server. This port has no keys that could be invalidated.
+  own.push_back({"tracking", -3, "on|off", [](Call& call) { call.reply.ok(); }});
   return own;
+}
+
+void run_own_client_subcommand(Call& call) {
+  find_subcommand(*find_sentinel_port_command(call.words[0]), call.words[1])->run(call);
 }
 
 std::vector<Command> commands_of_sentinel_port() {
@@ -245,13 +259,14 @@ std::vector<Command> commands_of_sentinel_port() {
   for (const char* name : {"auth", "command", "hello", "ping", "psubscribe", "punsubscribe", "quit",
                            "sentinel", "subscribe", "unsubscribe"})
     commands.push_back(*find_command(name));
-  commands.emplace_back(*find_command("client")).subcommands = kOwnClient;
   const auto replace = [&](const char* name, void (*run)(Call&)) {
     Command& command = commands.emplace_back(*find_command(name));
     command.run = run;
     command.routine = nullptr;
     command.flags_with = nullptr;
   };
+  replace("client", run_own_client_subcommand);
+  commands.back().subcommands = kOwnClient;
   replace("info", write_sentinel_info);
   replace("publish", refuse_sentinel_message);
   replace("role", write_sentinel_role);
