@@ -86,6 +86,31 @@ TEST_CASE("caching: a key changes during its read, the invalidation follows the 
   CHECK(f.output() == Bytes("$1\r\nv\r\n") + kInvalidatesK);
 }
 
+TEST_CASE("caching: a deferred reply is followed by a blocking pop, its invalidation is repeated", "[resp]") {
+  CachingFixture f("OPTOUT");
+  f.cache_k();
+  f.node.tracker->handle_nudge({});
+  const auto earlier = f.pass(Duration::millis(2)).at(0);
+  f.write_k(7, "GET k\nBLPOP list 0\n");
+  f.answer_value(f.next(), "w");
+  f.reply(earlier, {.cursor = {1, 2}, .changed = {{"k"}}});
+  const auto awaited = f.pass(Duration::millis(300)).at(0);
+  CHECK(f.output() == kInvalidatesK);
+  f.reply(awaited, {.cursor = {1, 2}});
+  f.pass(Duration::millis(300));
+  CHECK(f.output() == Bytes("+OK\r\n$1\r\nw\r\n") + kInvalidatesK);
+}
+
+TEST_CASE("caching: many reads are refused, further commands wait for their registrations", "[resp]") {
+  CachingFixture f("OPTOUT");
+  Bytes commands;
+  for (int i = 0; i < 300; ++i) commands += "GETRANGE k" + std::to_string(i) + " no number\n";
+  f.get().receive(commands + "PING\n", f.asked);
+  CHECK_FALSE(f.output().ends_with("+PONG\r\n"));
+  f.poll();
+  CHECK(f.output().ends_with("+PONG\r\n"));
+}
+
 TEST_CASE("caching: polls get no reply, the keys are invalidated and later reads do not wait", "[resp]") {
   CachingFixture f;
   f.cache_k();

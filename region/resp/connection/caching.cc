@@ -16,7 +16,7 @@ namespace {
 constexpr Duration kInvalidationHeldMax = Duration::millis(250), kReplyStalledMax = Duration::seconds(1);
 constexpr size_t kOwnWritesKept = 1'024, kDeferredReplyBytesMax = 1'024;
 constexpr Duration kInvalidationRepeatedAfter = Duration::millis(500);
-constexpr size_t kRightsKept = 8;
+constexpr size_t kRightsKept = 8, kLeftRegistrationsMax = 256;
 constexpr size_t kPortionBytes = 32U << 10, kMessageBytes = 48;
 
 constexpr const char* kReadsAreUnknown = "a script has read keys that this node cannot track";
@@ -59,9 +59,10 @@ bool Caching::await_earlier(const Command* command, const std::vector<BytesView>
   const Session& session = pipeline.session();
   note_asked(asked);
   Tracking::Reads reads = session.tracking->reads_of(command, words, session, node_);
-  if (!pipeline.has_work())
-    note_progress(pipeline);
-  else if (needs_idle_ || (reads.any && reads_stale_data(session)))
+  if (!pipeline.has_work()) note_progress(pipeline);
+  // A refused read leaves its registrations behind, and the pipeline's limits do not count them.
+  if (pipeline.has_work() ? needs_idle_ || (reads.any && reads_stale_data(session))
+                          : session.tracking->cache.open_tickets.size() >= kLeftRegistrationsMax)
     return is_waiting_ = true;
   reads_ = std::move(reads);
   return false;
@@ -87,7 +88,6 @@ void Caching::hold_requests(const Pipeline& pipeline, std::vector<Asked>& asked)
 bool Caching::try_defer(uint32_t slot, uint32_t number, Response& response, Pipeline& pipeline) {
   Tracking& state = *pipeline.session().tracking;
   tracking::Cache& cache = state.cache;
-  cache.pending.sent_early = 0;
   if (!response.token.empty()) {
     const auto mark = region::decode_versioned<region::WriteMark>(
         region::kTrackingVersion, std::exchange(response.token, {}), "a mark");

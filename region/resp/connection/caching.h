@@ -26,7 +26,7 @@ class Caching {
 
   explicit Caching(const Node& node) : node_(node) {}
 
-  // The next command waits until all earlier commands are answered.
+  // The next command waits for the replies or the registrations of earlier commands.
   bool is_waiting() const { return is_waiting_; }
   // Returns true if the next command now waits. Otherwise begin() may follow, while `words` are valid.
   bool await_earlier(const Command* command, const std::vector<BytesView>& words, Pipeline& pipeline,
@@ -43,6 +43,8 @@ class Caching {
   bool holds_requests() const { return !held_.empty(); }
   // Returns true if it has taken the response, which has to wait for a poll.
   bool try_defer(uint32_t slot, uint32_t number, Response& response, Pipeline& pipeline);
+  // The pipeline is about to get a response. Invalidations that were sent ahead of it have to be repeated.
+  static void note_answer(Tracking& state) { state.cache.pending.sent_early = 0; }
   // Appends the held requests whose polls have ended, and returns the deferred responses whose polls have.
   std::vector<Answer> resume(Pipeline& pipeline, std::vector<Asked>& asked);
   // Writes or redirects the invalidations that may leave now.

@@ -157,6 +157,7 @@ void Connection::answer(uint32_t slot, uint32_t number, region::Response&& respo
 void Connection::accept(uint32_t slot, uint32_t number, region::Response&& response,
                         std::vector<Asked>& asked) {
   Session& state = pipeline_.session();
+  if (state.tracking) Caching::note_answer(*state.tracking);
   if (number == ReadAhead::kNumber) {
     if (!pipeline_.read_ahead().is_waiting()) return;
     if (!state.has_lost_history) region::join(state.seen, {node_.region_id, response.seen});
