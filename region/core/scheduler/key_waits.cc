@@ -21,6 +21,12 @@ constexpr size_t kPendingBytesMax = 2u << 20;
 // A busy node can need minutes for a million items. The limits of a transaction bound that work.
 constexpr uint32_t kLargeDraftPatienceMs = 300'000;
 
+// A forwarded transaction runs at once, unless transactions keep the event loop busy (rule 77).
+bool waits_for_loop(const Work& work, const Request& request) {
+  return request.forwarded && is_transaction(request.op) && work.scripts.is_busy() &&
+         may_be_deferred(request);
+}
+
 // Moves the selected requests ahead of the others, whose tickets they take.
 void move_ahead(std::deque<KeyWaits::Waiter>& queue, const auto& is_selected) {
   std::stable_partition(queue.begin(), queue.end(), is_selected);
@@ -143,7 +149,8 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   const bool is_first = place == queue.begin();
   queue.insert(place, {request, to, deadline, place == queue.end() ? ticket : place->ticket});
   // A transaction whose key is free tries to run at once, and needs no places if it succeeds.
-  if (is_first && (!free || runs_script(request.op))) take_places(queue.front());
+  if (is_first && (!free || runs_script(request.op) || waits_for_loop(work_, request)))
+    take_places(queue.front());
   if (held_back) held_back_.insert(request.key);
   if (held_back && is_first) line_up_for_room(queue.front());
   if (paused)
@@ -453,7 +460,7 @@ void KeyWaits::ask_for_turn(const Request& first) {
   if (!in_turn_.insert(first.key).second) return;
   if (runs_script(first.op))
     work_.scripts.add_new({partition_.id, first.key});
-  else if (first.forwarded && is_transaction(first.op) && work_.scripts.is_busy() && may_be_deferred(first))
+  else if (waits_for_loop(work_, first))
     work_.scripts.add_transaction({partition_.id, first.key});
   else
     due_.push_back(first.key);

@@ -95,7 +95,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
         !first.batch && locks_.claims.any_on(at->first, [](const KeyClaim&) { return true; });
     const bool has_holder = is_claimed || locks_.members.holds_any_of(at->first);
     const bool makes_progress = may_extend && (first.batch || has_holder || awaits_slow_update);
-    const bool moves = may_extend && is_moving(first);
+    // Scripts that share only a further key have separate queues, and wait in the line of that key's claims.
+    const bool moves = may_extend && (is_moving(first) || (is_claimed && runs_script(first.request.op)));
     const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
     const bool of_transaction = is_transaction(at->second.front().request.op);
     const auto lacks_quorum = [this](const Request& request) {

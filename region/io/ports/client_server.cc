@@ -15,6 +15,16 @@ constexpr size_t kPendingKeptMax = 256;  // An emptied response queue keeps its 
 
 constexpr uint32_t kFirstKeyed = 1u << 31;
 
+// The client's timeout has been running while its frame waited for the event loop. With the whole timeout, a
+// write could still begin after its client has given up (rule 77).
+void deduct_wait(Request& request, Duration waited) {
+  constexpr Duration kNegligible = Duration::millis(50);
+  if (waited < kNegligible || request.deadline_ms == 0) return;
+  if (may_be_deferred(request) || request.op == Op::command)
+    request.deadline_ms -=
+        static_cast<uint32_t>(std::min(waited, longest_wait(request.deadline_ms)).as_millis());
+}
+
 // Tracks the remaining capacity of a frame of responses.
 class FrameRoom {
  public:
@@ -151,6 +161,7 @@ void ClientServer::take_frame(Instant now, const ZmtpServer::Message& message,
     watch_.note_served(now, waited, number_of_.size(), is_excess ? 0 : 1);
     for (auto& request : *decoded) {
       if (waited >= OverloadWatch::kLongWait && refuse_if_late(now, waited, client, request)) continue;
+      deduct_wait(request, waited);
       if (access_->is_open() || admit(now, client, sender->who, request))
         accept(client, *sender, std::move(request), requests);
     }
