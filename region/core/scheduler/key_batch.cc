@@ -51,7 +51,7 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
 // commands. A removal or a locked transaction that has begun cannot wait any more. Between sites, a push does
 // not wait either, because a queue would then get only one job for each round trip.
 bool KeyBatch::admit(const Request& operation) {
-  AwaitedKeys& awaited = term_.work.awaited;
+  const AwaitedKeys& awaited = term_.work.awaited;
   if (!awaited.concerns_any()) return true;
   if (runs_bundle_) note_in_bundle(operation);
   const KeyLocks& locks = waits_.locks();
@@ -64,7 +64,6 @@ bool KeyBatch::admit(const Request& operation) {
   if (!locks.waits_for_woken(running_->asker(true), operation.key, operation.op == Op::del, this))
     return true;
   running_->reserved_key = operation.key;
-  if (locks.is_distant()) awaited.note_change(operation.key);  // WakeUps now wakes further clients.
   return false;
 }
 

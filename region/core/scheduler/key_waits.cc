@@ -292,6 +292,10 @@ void KeyWaits::take_places(Waiter& first) {
 void KeyWaits::undo(Waiter& waiter) {
   waiter.batch = nullptr;
   take_places(waiter);
+  // WakeUps then wakes further clients. One of them may take the item of a client that has waited longer, so
+  // a single request does not justify that.
+  if (waiter.reserved_key && locks_.is_distant() && count_behind_woken(*waiter.reserved_key) > 1)
+    work_.awaited.note_change(*waiter.reserved_key);
 }
 
 std::optional<uint64_t> KeyWaits::first_ticket(const Key& key) const {
