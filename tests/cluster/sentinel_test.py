@@ -208,6 +208,9 @@ class Protocol(SentinelTest):
     def test_a_cut_off_site_sends_clients_to_another_site(self):
         self.cluster = self.enterContext(Cluster(sites="eu,us,ap", nodes=2, partitions=4))
         self.primary("site-ap")
+        # The node closes only the connections of machines that have asked a Sentinel.
+        listener = self.enterContext(Client(self.cluster.sentinel_port("ap-1"), source="127.0.0.9"))
+        listener.call("SUBSCRIBE", "+switch-master")
         self.cluster.cut("ap")
         elsewhere = [self.cluster.port(node) for node in self.cluster.names() if not node.startswith("ap")]
 
@@ -221,6 +224,10 @@ class Protocol(SentinelTest):
 
         for node in ("ap-1", "ap-2"):
             wait_until(node + " names a node of another site", lambda: names_another_site(node))
+        self.cluster.heal()
+        announced = set()
+        while not announced >= {b"site-eu", b"site-us", b"site-ap"}:
+            announced.add(listener.read()[-1].split()[0])
 
     @long_only
     def test_replies_have_the_form_of_a_real_sentinel(self):
