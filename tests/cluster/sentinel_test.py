@@ -219,7 +219,8 @@ class Protocol(SentinelTest):
                 listed = [fields(one)["flags"] for one in client.call("SENTINEL", "MASTERS")]
                 primary = fields(client.call("SENTINEL", "MASTER", "site-ap"))
                 others = {fields(one)["flags"] for one in client.call("SENTINEL", "SENTINELS", "site-ap")}
-                return "s_down" in listed[0] and others == {"sentinel"} and \
+                replicas = {fields(one)["flags"] for one in client.call("SENTINEL", "REPLICAS", "site-ap")}
+                return "s_down" in listed[0] and others == {"sentinel"} and "slave" in replicas and \
                     primary["flags"] == "master" and int(primary["port"]) in elsewhere
 
         for node in ("ap-1", "ap-2"):

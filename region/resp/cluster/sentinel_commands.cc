@@ -107,21 +107,24 @@ void list_other_sentinels(Call& call, const Sentinel::Service& /*service*/) {
                    {{"last-hello-message", "0"}, {"voted-leader", "?"}, {"voted-leader-epoch", "0"}});
 }
 
-// Libraries reject a replica whose ROLE is master, so the list has only replica ports.
+// Libraries reject a replica whose ROLE is master, so the list has only replica ports. The replica port of a
+// guessed primary counts as up, because node-redis fails its reads without a replica.
 void list_replicas(Call& call, const Sentinel::Service& service) {
   if (close_without_primary(call, service)) return;
-  const topology::Address& primary = call.node.sentinel->primary_of(service)->address;
+  const Sentinel::Member* primary = call.node.sentinel->primary_of(service);
   const std::vector<const Sentinel::Member*> replicas = call.node.sentinel->replicas_of(service);
   call.reply.array(replicas.size());
-  for (const Sentinel::Member* replica : replicas)
-    write_instance(call, replica->replica.text(), *replica, replica->replica, "slave", replica->takes_clients,
+  for (const Sentinel::Member* replica : replicas) {
+    const bool is_up = replica->takes_clients || replica == primary;
+    write_instance(call, replica->replica.text(), *replica, replica->replica, "slave", is_up,
                    {{"master-link-down-time", "0"},
-                    {"master-link-status", replica->takes_clients ? "ok" : "err"},
-                    {"master-host", primary.host},
-                    {"master-port", std::to_string(primary.port)},
+                    {"master-link-status", is_up ? "ok" : "err"},
+                    {"master-host", primary->address.host},
+                    {"master-port", std::to_string(primary->address.port)},
                     {"slave-priority", "100"},
                     {"slave-repl-offset", "0"},
                     {"replica-announced", "1"}});
+  }
 }
 
 void check_sentinel_quorum(Call& call, const Sentinel::Service& /*service*/) {
