@@ -80,8 +80,8 @@ TEST_CASE("order: a stretched cluster has an older node, a pop does not join the
   OrderFixture f;
   f.node.stretched = true;
   f.send_lines("SELECT 1\nLPUSH a 1\nLMPOP 1 a LEFT\n");
-  REQUIRE(f.asked.size() == 1);
-  CHECK(f.asked.front().request.op == region::Op::lpush);
+  REQUIRE(f.asked.size() == 2);
+  for (const Connection::Asked& one : f.asked) CHECK_FALSE(region::arg::IsBundle::of(one.request));
 }
 
 TEST_CASE("order: tasks share a connection to a distant site, they form one convoy", "[resp]") {
