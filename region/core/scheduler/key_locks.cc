@@ -105,7 +105,8 @@ bool KeyLocks::waits_for_woken(const Asker& asker, const Key& key, bool deletes,
 
 // The pops of older nodes are not marked, and would wait for their own reservations.
 bool KeyLocks::has_items_for_woken(const Key& key, bool deletes, EarlierWrites* batch) const {
-  const bool is_changed = batch != nullptr && batch->has_changed(key) && !canary("batch_hides_pushed_item");
+  const bool is_changed = batch != nullptr && batch->has_changed(key);
+  if (is_changed && canary("batch_hides_pushed_item")) return false;
   const bool are_pops_marked = node_.compatibility.allows(Feature::woken_pops);
   const auto is_wanted = [&](bool as_sorted_set) {
     return (are_pops_marked && work_.awaited.is_reserved(key, as_sorted_set, node_.now.monotonic)) ||
