@@ -1,5 +1,5 @@
 #pragma once
-// What the Sentinel port and the replica port answer differently from the standalone port.
+// Writes the replies in which the Sentinel port and the replica port differ from the standalone port.
 
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/info.h"

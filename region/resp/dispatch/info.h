@@ -10,7 +10,7 @@
 
 namespace atolldb::resp {
 
-// What INFO, HELLO and ROLE say about the port of a connection.
+// Describes the port of a connection for INFO, HELLO and ROLE.
 struct ShownPort {
   BytesView mode;
   uint16_t number = 0;
