@@ -21,11 +21,13 @@ using region::Outcome;
 using region::Request;
 using region::Response;
 
-size_t count_extent_rows(World& world, uint32_t machine, const Bytes& key) {
+// Unless `counts_contexts` is set, the count omits the rows that only retain a causal context.
+size_t count_extent_rows(World& world, uint32_t machine, const Bytes& key, bool counts_contexts = true) {
   size_t count = 0;
-  world.walk_rows(machine, [&](BytesView row_key, BytesView) {
+  world.walk_rows(machine, [&](BytesView row_key, BytesView row) {
     const auto parts = crdt::parse_row_key(row_key);
-    if (parts && parts->key.bytes() == key && is_extent_row(row_key)) ++count;
+    if (!parts || parts->key.bytes() != key || !is_extent_row(row_key)) return;
+    if (counts_contexts || crdt::holds_live(row)) ++count;
   });
   return count;
 }
@@ -308,7 +310,8 @@ class ExtentStory {
     }
   }
 
-  // An interrupted restore keeps its extents for an hour, so `saved` is left out.
+  // An interrupted restore keeps its extents for an hour, so `saved` is left out. A weak write that is lost
+  // with its disk leaves a gap in the version vector, and a context that names the gap stays until a fold.
   void expect_no_leftovers() {
     if (!has_right_clocks(plan_) || faults_.awaits_lost_region()) return;
     const std::array keys{bits_.key, brief_.key, counted_.key, log_.key, drained_.key, records_key_};
@@ -317,7 +320,7 @@ class ExtentStory {
       for (const Bytes& key : keys) {
         const auto is_clean = [&] {
           return !world_.running(machine) || !world_.belongs(machine) ||
-                 count_extent_rows(world_, machine, key) == 0;
+                 count_extent_rows(world_, machine, key, !faults_.memory_was_lost()) == 0;
         };
         expect(world_.run_until(is_clean, kCollectedWithin, Duration::seconds(2)),
                world_.name(machine) + " keeps extents of the deleted key " + key);
