@@ -241,9 +241,11 @@ class ExtentStory {
     const Bytes value = read(at, {.op = Op::get, .key = bitmap.key}).value;
     const std::vector<region::ConflictEntry> found = conflicts(bitmap.key, at);
     const bool has_whole = std::ranges::count(found, crdt::Type::none, &region::ConflictEntry::item_of) > 0;
-    // A delete lists the bits that a later bit has overtaken.
-    const bool may_list = &bitmap == &brief_ || (&bitmap == &counted_ &&
-                                                 (plan_.world.regions > 2 || plan_.world.network.datagrams));
+    // A delete lists the bits that a later update has overtaken. Without slots, a lost frame suffices for
+    // that.
+    const bool may_overtake = plan_.world.regions > 2 || plan_.world.network.datagrams ||
+                              (!plan_.world.by_slots && has_fault(plan_, FaultKind::loss));
+    const bool may_list = &bitmap == &brief_ || (&bitmap == &counted_ && may_overtake);
     expect(found.empty() || has_whole || may_list, "the bits of " + bitmap.key + " conflict");
     expect(
         &bitmap != &saved_ || has_whole || value.empty() || (value.size() >= kSavedBytes && value[4096] != 0),
