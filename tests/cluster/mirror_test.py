@@ -17,6 +17,7 @@ from mirror_stores import (ClusterStore, ClusterWithReplicas, ClusterWithRing, R
 MARK = b"atoll:export:incomplete"
 MARKS = (MARK, IMPORT_MARK)
 KEEPS = "keeps the keys that"
+WITHHOLDS = "either a queue that drains or a purge"
 
 
 def names(count, prefix="key:"):
@@ -366,15 +367,48 @@ class Mirror(ImportTest):
         self.source.run(("ZREM", "users", *range(90)), ("DEL", *names(90, "user:")))
         self.assert_keeps(follower, 50)
 
-    def test_an_index_that_is_purged_with_its_keys_is_no_queue(self) -> None:
+    def test_an_index_that_is_purged_beside_pops_keeps_its_keys(self) -> None:
         self.open()
-        listed, ranked = [("RPUSH", "ids", *range(100))], [("ZADD", "user:all", n, n) for n in range(100)]
-        for index, purge in ((listed, [("LREM", "ids", 1, n) for n in range(90)]), (listed, [("LTRIM", "ids", 90, -1)]),
-                             (ranked, [("ZREM", "user:all", *range(90))])):
-            self.reset(*fill(100, "user:"), *index, *[("LPOP", "earlier")] * 100)
+        for index, purge in (([("RPUSH", "ids", *range(100))], lambda n: ("LREM", "ids", 1, n)),
+                             ([("ZADD", "user:all", n, n) for n in range(100)], lambda n: ("ZREM", "user:all", n))):
+            self.reset(*fill(100, "user:"), *index)
             follower = self.following()
-            self.source.run(*purge, ("DEL", *names(90, "user:")))
-            self.assert_keeps(follower, 50)
+            for first in (0, 30, 60):
+                self.source.run(*(command for n in range(first, first + 30)
+                                  for command in (("LPOP", "other"), purge(n), ("DEL", f"user:{n}"))))
+                follower.catch_up()
+            self.assertGreaterEqual(len(self.held()), 50)
+            follower.hear(WITHHOLDS)
+            follower.close()
+            self.assert_keeps(self.follow(), 50, "--allow-mass-deletion")
+
+    def test_a_queue_drains_in_batches_and_its_keys_go_at_the_cut_over(self) -> None:
+        self.open()
+        ranked = [("ZADD", "job:due", n, n) for n in range(300)]
+        for queue, pop, end in (([("RPUSH", "queue", *range(300))], ("LPOP", "queue", 100), ("DEL",)),
+                                (ranked, ("ZPOPMIN", "job:due", 100), ("EXPIRE", 3600))):
+            self.reset(*fill(20), *fill(300, "job:"), *queue)
+            follower = self.following()
+            for first in (0, 100, 200):
+                self.source.run(pop, *((end[0], f"job:{n}", *end[1:]) for n in range(first, first + 100)))
+                follower.catch_up()
+            follower.hear(WITHHOLDS)
+            self.source.run_unseen(follower, ("INCR", "key:1"))
+            follower.hear("all keys again" if self.stores[0] is RedisStore else "has a gap")
+            self.source.run(("SET", "job:299", "again"), ("DEL", "job:298"))
+            follower.catch_up()
+            self.assertEqual(self.target.run(("GET", "job:299"), ("TTL", "job:298")), [b"again", -1])
+            self.cut_over(follower)
+
+    def test_a_queue_is_not_given_up_by_a_request_that_precedes_the_warning(self) -> None:
+        self.open(*fill(100, "job:"), ("RPUSH", "queue", *range(100)))
+        follower = self.following()
+        with follower.paused():
+            self.source.run(("LPOP", "queue", 100), ("DEL", *names(100, "job:")))
+            follower.process.send_signal(signal.SIGUSR1)
+        follower.hear("requested before the warning")
+        self.assertGreaterEqual(len(self.held()), 50)
+        self.cut_over(follower)
 
     def test_keys_that_gain_or_lose_a_ttl_are_no_loss(self):
         self.open(*fill(30))
@@ -467,9 +501,18 @@ class FromRedis(Mirror):
             for first in (0, 100, 200) if drains else ():
                 self.source.run(*[("LPOP", "queue")] * 100, ("DEL", *jobs[first:first + 100]))
                 follower.catch_up()
-            self.assertEqual(len(self.held()), 20 if drains else 321)
             self.source.run(("DEL", "queue", *jobs, *names(20)))
-            self.assert_keeps(follower, 10 if drains else 160)
+            self.assert_keeps(follower, 160)
+
+    def test_an_index_that_is_purged_without_a_pop_is_no_queue(self) -> None:
+        self.open()
+        listed, ranked = [("RPUSH", "ids", *range(100))], [("ZADD", "user:all", n, n) for n in range(100)]
+        for index, purge in ((listed, [("LREM", "ids", 1, n) for n in range(90)]), (listed, [("LTRIM", "ids", 90, -1)]),
+                             (ranked, [("ZREM", "user:all", *range(90))])):
+            self.reset(*fill(100, "user:"), *index, *[("LPOP", "earlier")] * 100)
+            follower = self.following()
+            self.source.run(*purge, ("DEL", *names(90, "user:")))
+            self.assert_keeps(follower, 50)
 
     def test_a_queue_whose_copy_is_postponed_is_read_for_its_finished_jobs(self) -> None:
         self.open(*fill(300, "job:"), ("RPUSH", "queue", *range(10_000)))
@@ -477,7 +520,7 @@ class FromRedis(Mirror):
         self.source.run(("RPUSH", "queue", "last"))
         follower.wait("the queue is copied", lambda: self.target.run(("LINDEX", "queue", -1)) == [b"last"])
         self.source.run(*[("LPOP", "queue")] * 300, ("DEL", *names(300, "job:")))
-        follower.catch_up()
+        follower.hear(WITHHOLDS)
         self.cut_over(follower)
 
     def test_a_queue_with_a_list_of_running_jobs_drains(self) -> None:
@@ -488,6 +531,7 @@ class FromRedis(Mirror):
             follower.catch_up()
             self.source.run(*(command for n in range(first, first + 100)
                               for command in (("LREM", "bull:mail:active", -1, n), ("DEL", f"bull:mail:{n}"))))
+        follower.hear(WITHHOLDS)
         self.cut_over(follower)
 
     def test_a_queue_that_vanishes_has_drained_only_if_it_was_popped(self) -> None:
@@ -499,6 +543,7 @@ class FromRedis(Mirror):
             follower = self.following()
             self.source.run(("MULTI",), *((verb, queue) for queue in queues * 5), ("DEL", *jobs), ("EXEC",))
             if verb == "LPOP":
+                follower.hear(WITHHOLDS)
                 self.cut_over(follower)
         self.assert_keeps(follower, 80)
 
@@ -561,13 +606,6 @@ class Export(Mirror):
         disk, snapshot = self.source.cluster.node_dir("eu-1"), os.path.join(self.source.cluster.root, "snapshot")
         copy(disk, snapshot)
         return lambda: copy(snapshot, disk)
-
-    def test_a_backlog_of_jobs_drains_only_with_consent(self) -> None:
-        self.open(*fill(100, "job:"), ("RPUSH", "queue", *range(100)))
-        follower = self.following()
-        self.source.run(*[("LPOP", "queue")] * 90, ("DEL", *names(90, "job:")))
-        self.assert_keeps(follower, 50)
-        self.cut_over(self.following("--allow-mass-deletion"))
 
     def test_a_resumed_export_notices_an_older_backup_with_the_same_keys(self):
         self.open(*fill(20))
@@ -700,7 +738,7 @@ class Export(Mirror):
 
 
 class ToRedis(Export):
-    stores, quick = (ClusterStore, RedisStore), ("kills_of", "lost_disks", "mapped", "an_index_that_is")
+    stores, quick = (ClusterStore, RedisStore), ("kills_of", "lost_disks", "mapped", "an_index", "a_queue")
 
 
 class BetweenClusters(Export):

@@ -130,14 +130,18 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
   FinishedJobs jobs(ledger);
   Bytes queue = "queue", before_id, after_id;
   bool is_list = true;
-  uint64_t pops = 1000;
+  bool may_be_popped = true;
+  const auto unexcused = [&ledger] {
+    const LossLedger::Balance balance = ledger.balance();
+    return balance.lost - balance.excused;
+  };
   const auto queue_from = [&](int first) {
     FinishedJobs::Items items;
     for (int id = first; id < 100; ++id)
       items.add(queue, is_list, Bytes(before_id).append(std::to_string(id)).append(after_id));
     jobs.note_items(Key(queue), items);
-    jobs.note_pops(pops, now);
-    return ledger.balance().lost;
+    jobs.judge_departures(may_be_popped, now);
+    return unexcused();
   };
   const auto lose = [&](const std::string& family, int first, int end) {
     for (int id = first; id < end; ++id) {
@@ -145,7 +149,7 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
       REQUIRE(ledger.note(KeyHash()(key), kPermanent, kAbsent, now));
       jobs.note_loss(key, kPermanent, now);
     }
-    return ledger.balance().lost;
+    return unexcused();
   };
   queue_from(0);
   SECTION("the queue may be read before or after its jobs") {
@@ -153,22 +157,26 @@ TEST_CASE("import: keys vanish beside a queue, only finished jobs are excused", 
     CHECK(queue_from(50) == 0);
     CHECK(lose("job:", 10, 100) == 0);
   }
-  SECTION("a queue that shrinks or vanishes needs a recent pop for each item") {
-    const unsigned left = GENERATE(90U, 100U), lacking = GENERATE(0U, 1U, 90U);
-    jobs.spend_pops(500);
-    pops = 500 + left - lacking;
+  SECTION("a queue that shrinks or vanishes without a pop excuses nothing") {
+    const unsigned left = GENERATE(90U, 100U);
+    may_be_popped = GENERATE(false, true);
     queue_from(static_cast<int>(left));
-    CHECK(lose("job:", 0, static_cast<int>(left)) == (lacking == 0 ? 0 : left));
+    CHECK(lose("job:", 0, static_cast<int>(left)) == (may_be_popped ? 0 : left));
   }
-  SECTION("a pop explains a departure from two queues, but not from three") {
-    pops = 50;
-    for (const char* name : {"running", "waiting", "index"}) {
-      queue = name;
-      before_id = queue + "-";
-      queue_from(0);
-      queue_from(50);
-      CHECK(lose(queue + ":" + before_id, 0, 50) == (queue == "index" ? 50 : 0));
-    }
+  SECTION("finished jobs count as lost until the operator confirms them") {
+    queue_from(50);
+    lose("job:", 0, 50);
+    lose("user:", 100, 105);
+    CHECK(ledger.balance().lost == 55);
+    ledger.forget_excused();
+    CHECK(ledger.balance().lost == 5);
+  }
+  SECTION("finished jobs that new keys have made up for excuse no later loss") {
+    queue_from(50);
+    lose("job:", 0, 50);
+    for (size_t hash = 0; hash < 50; ++hash) ledger.note(hash, kAbsent, kPermanent, now);
+    CHECK(ledger.balance().lost == 0);
+    CHECK(lose("user:", 100, 120) == 20);
   }
   SECTION("a sorted set stands only for the keys of its own program") {
     queue = "bull:mail:delayed";

@@ -10,8 +10,6 @@ namespace {
 
 constexpr uint64_t kJobPeriodMs = LossLedger::kYouthMs;
 constexpr uint64_t kExcusesPerJob = 3;  // One of these is for the job's own key.
-// A job may leave the list of waiting jobs with a pop, and then the list of running jobs without one.
-constexpr uint64_t kDeparturesPerPop = 2;
 constexpr size_t kJobEntriesMax = 500'000, kShortQueuesMax = 10'000;
 constexpr size_t kRandomIdBytesMin = 20, kUuidBytes = 36, kSearchedJobBytes = 2048, kIdsOfJobMax = 8;
 
@@ -47,15 +45,6 @@ FinishedJobs::Id hash_job_id(BytesView id, size_t scope) {
   return static_cast<FinishedJobs::Id>(std::hash<BytesView>()(id) + scope);
 }
 
-// The count is a lower bound, because an item may have several ids, and new items may have arrived.
-FinishedJobs::Items find_departed_items(const FinishedJobs::Items& before, const FinishedJobs::Items& after) {
-  FinishedJobs::Items left;
-  std::ranges::set_difference(before.ids, after.ids, std::back_inserter(left.ids));
-  left.count = std::max<uint64_t>(before.count - std::min(before.count, after.count),
-                                  (left.ids.size() + before.ids_of_item_max - 1) / before.ids_of_item_max);
-  return left;
-}
-
 }  // namespace
 
 void FinishedJobs::Items::add(BytesView queue, bool is_list, BytesView item) {
@@ -66,7 +55,6 @@ void FinishedJobs::Items::add(BytesView queue, bool is_list, BytesView item) {
   BytesView id = find_job_id(item);
   for (size_t taken = 0; taken < kIdsOfJobMax && !id.empty(); ++taken) {
     ids.push_back(hash_job_id(id, scope));
-    ids_of_item_max = std::max(ids_of_item_max, taken + 1);
     id = find_random_id(item.substr(static_cast<size_t>(id.data() - item.data()) + id.size()));
   }
 }
@@ -80,8 +68,7 @@ void FinishedJobs::note_items(KeyView key, Items items) {
     const Items earlier = std::move(found->second);
     queues_.erase(found);
     queued_ -= earlier.ids.size() + key.size();
-    Items left = is_whole ? find_departed_items(earlier, items) : Items();
-    if (!left.ids.empty()) departures_.push_back(std::move(left));
+    if (is_whole) std::ranges::set_difference(earlier.ids, ids, std::back_inserter(departures_));
   }
   if (!is_whole || ids.empty() || (items.count < kLostKeysMin && queues_.size() >= kShortQueuesMax)) return;
   // The queues that are in use come back with their next change.
@@ -101,27 +88,12 @@ std::vector<Key> FinishedJobs::queues() const {
   return keys;
 }
 
-void FinishedJobs::spend_pops(uint64_t pops) {
-  if (pops <= spent_pops_) return;
-  explained_ -= std::min(explained_, kDeparturesPerPop * (pops - spent_pops_));
-  spent_pops_ = pops;
-}
-
-void FinishedJobs::note_pops(uint64_t pops, uint64_t now_ms) {
-  if (pops < spent_pops_) {  // An operator may have reset the statistics.
-    spent_pops_ = pops;
-    explained_ = 0;
-  }
-  const uint64_t recent = pops - spent_pops_;
-  // The short list of running jobs must not use up the pops of the waiting jobs.
-  std::ranges::sort(departures_, std::greater(), &Items::count);
-  for (const Items& items : std::exchange(departures_, {})) {
-    if (items.count > recent || explained_ + items.count > kDeparturesPerPop * recent) continue;
-    explained_ += items.count;
-    for (const Id id : items.ids) {
-      advance(now_ms);
-      note_dequeued(id);
-    }
+void FinishedJobs::judge_departures(bool may_be_popped, uint64_t now_ms) {
+  const std::vector<Id> ids = std::exchange(departures_, {});
+  if (!may_be_popped) return;
+  for (const Id id : ids) {
+    advance(now_ms);
+    note_dequeued(id);
   }
 }
 

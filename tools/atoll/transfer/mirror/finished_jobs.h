@@ -1,9 +1,9 @@
 #pragma once
-// Tells the keys of finished jobs from lost keys (docs/internals/import.md). Owned by LossGuard.
+// Finds the lost keys that look like finished jobs (docs/internals/import.md). Owned by LossGuard.
 //
 // A key's name has an *id*, and the part before the id is the key's *family*. A lost key is a finished job
-// if, at about the same time, an item with its id leaves a list or sorted set. An accident may delete or
-// shrink an index together with its keys, so the items count only if the source has run as many pops.
+// if, at about the same time, an item with its id leaves a list or sorted set. A purge of keys and of their
+// index can look the same, so an excuse only lets the mirror go on, and permits no deletion.
 //
 // A mirror sees only some states of a queue, and a job may have several keys. Each finished job therefore
 // excuses a few more keys of its family. A table that overflows forgets, and so excuses fewer keys.
@@ -26,22 +26,20 @@ class FinishedJobs {
   struct Items {
     uint64_t count = 0;
     std::vector<Id> ids = {};
-    size_t ids_of_item_max = 1;
 
     void add(BytesView queue, bool is_list, BytesView item);
   };
 
-  // The excused keys are taken out of the ledger's losses.
+  // The excused keys are reported to the ledger.
   explicit FinishedJobs(LossLedger& ledger) : ledger_(ledger) {}
 
   // Takes each key that is copied. `items` is empty unless the key is a list or a sorted set.
   void note_items(KeyView key, Items items);
   std::vector<Key> queues() const;
   bool has_departures() const { return !departures_.empty(); }
-  // Takes the source's count of pops, and judges the items that have left their queues since the last call.
-  void note_pops(uint64_t pops, uint64_t now_ms);
-  // The queues have been read after this many pops, so those pops explain no later change.
-  void spend_pops(uint64_t pops);
+  // Judges the items that have left their queues since the last call. They count only if they may have been
+  // popped.
+  void judge_departures(bool may_be_popped, uint64_t now_ms);
   // Takes each key that the ledger has counted as lost, with the end that the key had.
   void note_loss(KeyView key, uint64_t end, uint64_t now_ms);
   // Takes each young key that goes, because the id of a young job must not excuse an unrelated key.
@@ -65,9 +63,7 @@ class FinishedJobs {
   LossLedger& ledger_;
   std::map<Key, Items, KeyLess> queues_;  // The ids of each queue are sorted.
   size_t queued_ = 0;                     // This counts the ids and the bytes of the names in `queues_`.
-  std::vector<Items> departures_;         // Each entry has left one queue between two reads.
-  uint64_t spent_pops_ = 0;
-  uint64_t explained_ = 0;  // The pops after `spent_pops_` have explained the departures of this many items.
+  std::vector<Id> departures_;
   std::unordered_map<Family, uint64_t> unexcused_;
   std::array<Period, 2> periods_;  // The present period comes first.
   uint64_t period_began_ms_ = 0;

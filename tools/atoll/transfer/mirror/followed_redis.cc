@@ -170,14 +170,14 @@ class FollowedRedis final : public Source {
   Result<uint64_t> count_evictions() override { return redis_.count_evictions(); }
 
   // The statistics include the commands of scripts.
-  Result<uint64_t> count_pops() override {
+  Result<std::optional<uint64_t>> count_pops() override {
     uint64_t pops = 0;
     for (Server& server : redis_.servers()) {
       const auto info = server.ask_info("commandstats");
       if (!info) return info.error();
       for (const auto& [name, calls] : info->numbers("cmdstat_")) pops += pops_from_queue(name) ? calls : 0;
     }
-    return pops;
+    return std::optional(pops);
   }
 
   // Redis counts the changes of all its keys together.

@@ -6,6 +6,7 @@ namespace atolldb::tools::migration {
 namespace {
 
 constexpr Duration kPopsCountedEvery = Duration::millis(200);
+constexpr uint64_t kWithheldBytesMax = 128U << 20, kWithheldOverheadBytes = 80;
 
 uint64_t excess(uint64_t a, uint64_t b) { return a - std::min(a, b); }
 
@@ -22,7 +23,7 @@ Result<Overlap> LossGuard::find_overlap(const History& history) {
   Overlap overlap;
   const auto add = [&](const Key& key, uint64_t held, uint64_t original) {
     overlap.is_occupied = true;
-    if (held == kAbsent || is_about_to_expire(held)) return;
+    if (held == kAbsent || is_about_to_expire(held) || withheld_.contains(key)) return;
     if (!covers(key)) {
       ++overlap.cached;
       return;
@@ -81,8 +82,8 @@ Result<std::string> LossGuard::check(const Compare& compare) {
   is_prompted_ = accepts_gap_ = false;
   // After a gap, the count may come from another server.
   if (Status asked = count_pops(); !asked) return asked.error();
-  jobs_.spend_pops(pops_);
-  jobs_.note_pops(pops_, wall_now_ms());
+  spent_pops_ = pops_;
+  jobs_.judge_departures(false, wall_now_ms());
   if (Status renewed = renew_bookmark(); !renewed) return renewed.error();
   return warning;
 }
@@ -150,8 +151,35 @@ Status LossGuard::begin_following() {
   return renew_bookmark();
 }
 
+LossGuard::Change LossGuard::note(const Key& key, uint64_t before, uint64_t after, uint64_t now_ms,
+                                  bool is_confirmed) {
+  const Change uncounted = is_cut_short(before, after, now_ms) ? Change::removal : Change::harmless;
+  if (allows_all_ || !covers(key)) return uncounted;
+  const size_t hash = KeyHash()(key);
+  if (withheld_.contains(key)) {
+    // The ledger has counted the loss already, so a key that comes back is a new key.
+    if (uncounted == Change::harmless || ledger_.is_watched(hash)) ledger_.note(hash, kAbsent, after, now_ms);
+    if (uncounted == Change::removal && !is_confirmed) return Change::withheld;
+    withheld_.erase(key);
+    withheld_bytes_ -= key.size() + kWithheldOverheadBytes;
+    return uncounted;
+  }
+  if (ledger_.note(hash, before, after, now_ms)) {
+    jobs_.note_loss(key, before, now_ms);
+    return Change::loss;
+  }
+  if (uncounted == Change::removal) jobs_.note_removal(key, now_ms);
+  return uncounted;
+}
+
+bool LossGuard::withhold(const Key& key) {
+  if (withholds_ && withheld_.insert(key).second) withheld_bytes_ += key.size() + kWithheldOverheadBytes;
+  return withholds_;
+}
+
 Status LossGuard::count_pops() {
-  const auto pops = allows_all_ ? uint64_t{0} : source_.count_pops();
+  if (allows_all_) return ok();
+  const auto pops = source_.count_pops();
   if (!pops) return pops.error();
   pops_ = *pops;
   pops_counted_at_ = monotonic_now();
@@ -160,7 +188,7 @@ Status LossGuard::count_pops() {
 
 Status LossGuard::note_copied_until(Instant until) {
   if (until < pops_counted_at_ + kPopsCountedEvery) return ok();
-  jobs_.spend_pops(pops_);
+  spent_pops_ = pops_;
   return count_pops();
 }
 
@@ -168,12 +196,15 @@ Status LossGuard::judge_departures() {
   if (!jobs_.has_departures()) return ok();
   const auto pops = source_.count_pops();
   if (!pops) return pops.error();
-  jobs_.note_pops(*pops, wall_now_ms());
+  jobs_.judge_departures(!pops->has_value() || *pops != spent_pops_, wall_now_ms());
   return ok();
 }
 
 // A long queue is copied far less often than its jobs end, so the guard reads the queues before it refuses.
 Status LossGuard::admit() {
+  if (withheld_bytes_ > kWithheldBytesMax)
+    return loss(
+        "has lost too many keys to keep them for the cut-over, although they look like finished jobs");
   Status status = judge_departures();
   if (status) status = judge_balance();
   if (status || status.error().code != Errc::refused) return status;
@@ -187,7 +218,9 @@ Status LossGuard::admit() {
 // The source's count shows a loss earlier than its notices do, and it lacks the keys that have expired.
 Status LossGuard::judge_balance() {
   const LossLedger::Balance balance = ledger_.balance();
-  if (ledger_.has_new_losses() && balance.lost >= kLostKeysMin) {
+  if (!ledger_.has_new_losses()) return ok();
+  withholds_ = false;
+  if (balance.lost >= kLostKeysMin) {
     const auto remaining =
         count_source(balance.kept + balance.replaced, balance.lost + balance.doomed + balance.replaced);
     if (!remaining) return remaining.error();
@@ -200,7 +233,9 @@ Status LossGuard::judge_balance() {
     const uint64_t lost = balance.lost - replaced;
     const uint64_t kept =
         replaced + std::min(balance.kept, excess(*remaining, balance.doomed + balance.replaced));
-    if (lost >= kLostKeysMin && lost > kept)
+    const uint64_t tolerated = std::max(kept, kLostKeysMin - 1), unexcused = excess(lost, balance.excused);
+    withholds_ = lost > tolerated;
+    if (unexcused > tolerated)
       return loss(
           (balance.doomed > 0 ? "has lost, or has shortened the TTLs of, at least " : "has lost at least ") +
           std::to_string(lost) + " keys, and is left with " + std::to_string(kept) + " of the copied keys");

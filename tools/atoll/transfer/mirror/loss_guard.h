@@ -5,12 +5,18 @@
 //   that the source still has all its earlier writes. Otherwise a client's write looks like an older disk.
 // - No loss of most keys is followed, whether flushes, evictions, deletions or shortened TTLs have caused it.
 //
-// A key that expires at the time with which it was copied is no loss, and neither is a finished job. Neither
-// rule covers the keys of a database that a cluster on either side has declared a cache.
+// A key that expires at the time with which it was copied is no loss. Neither rule covers the keys of a
+// database that a cluster on either side has declared a cache.
+//
+// No source can prove that a loss is a queue that drains. If the lost keys look like finished jobs, the
+// mirror goes on, but the guard *withholds* the losses that the second rule forbids until the operator
+// confirms them.
 
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -48,6 +54,12 @@ enum class Consent : uint8_t {
 class LossGuard {
  public:
   using Compare = std::function<Result<KeyList>()>;
+  enum class Change : uint8_t {
+    harmless,
+    removal,   // The key is deleted or cut short, but is young or has been counted before.
+    loss,      // The key is written only if neither admit() nor withhold() objects.
+    withheld,  // The target keeps the key as it is.
+  };
 
   // `advice` ends each of the guard's errors.
   LossGuard(Source& source, Target& target, Claim& claim, bool allows_all, std::string advice)
@@ -75,14 +87,8 @@ class LossGuard {
   // Must precede each batch of writes, so that the saved bookmark covers all content of the target even if
   // the mirror is killed. Fails if the claim is lost.
   Status cover_writes() { return source_.bookmark() == bookmark_ ? claim_.check() : renew_bookmark(); }
-  // Takes the ends of a key before and after its copy.
-  void note(KeyView key, uint64_t before, uint64_t after, uint64_t now_ms) {
-    if (allows_all_ || !covers(key)) return;
-    if (ledger_.note(KeyHash()(key), before, after, now_ms))
-      jobs_.note_loss(key, before, now_ms);
-    else if (is_cut_short(before, after, now_ms))
-      jobs_.note_removal(key, now_ms);
-  }
+  // Takes the ends of a key before and after its copy. With `is_confirmed`, a withheld key is released.
+  Change note(const Key& key, uint64_t before, uint64_t after, uint64_t now_ms, bool is_confirmed);
   // Takes each key that is read for a copy, even if the target has the same content.
   void note_items(KeyContent& key) {
     if (!allows_all_) jobs_.note_items(key.key(), key.take_queued());
@@ -90,8 +96,13 @@ class LossGuard {
   // The target has all changes that were made before this time.
   Status note_copied_until(Instant until);
   // Must precede the deletions, and the copies that cut lives short. Fails if the copy would have lost more
-  // keys than it keeps.
+  // keys than it keeps, apart from finished jobs.
   Status admit();
+  // Takes each loss after admit(). Returns true if the target must keep the key for now.
+  bool withhold(const Key& key);
+  const std::set<Key, KeyLess>& withheld() const { return withheld_; }
+  // The operator has confirmed that the finished jobs so far are no accident.
+  void confirm_jobs() { ledger_.forget_excused(); }
   // The target has caught up with the source.
   Status begin_following();
 
@@ -126,8 +137,12 @@ class LossGuard {
   uint64_t scanned_ = 0;       // the keys of the latest scan
   uint64_t kept_at_scan_ = 0;  // The ledger had this many established and replacing keys then.
   Instant next_scan_at_;
-  uint64_t pops_ = 0;
+  // The queues have been read after `spent_pops_`, so only later pops can explain a departure.
+  std::optional<uint64_t> pops_, spent_pops_;
   Instant pops_counted_at_;
+  bool withholds_ = false;  // The latest losses have passed only as finished jobs.
+  std::set<Key, KeyLess> withheld_;
+  uint64_t withheld_bytes_ = 0;
 };
 
 }  // namespace atolldb::tools::migration

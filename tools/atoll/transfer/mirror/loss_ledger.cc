@@ -45,7 +45,11 @@ bool LossLedger::note(size_t key_hash, uint64_t before, uint64_t after, uint64_t
 }
 
 void LossLedger::excuse(uint64_t keys, bool are_permanent) {
-  reduce(account_of(are_permanent ? kPermanent : kAbsent).lost, keys);
+  account_of(are_permanent ? kPermanent : kAbsent).excused += keys;
+}
+
+void LossLedger::forget_excused() {
+  for (Account& account : accounts_) reduce(account.lost, std::exchange(account.excused, 0));
 }
 
 void LossLedger::add_key(size_t key_hash, uint64_t end, uint64_t now_ms) {
@@ -61,7 +65,9 @@ void LossLedger::establish(uint64_t end) {
 }
 
 void LossLedger::count_loss(uint64_t end) {
-  ++account_of(end).lost;
+  Account& account = account_of(end);
+  account.excused = std::min(account.excused, account.lost);
+  ++account.lost;
   if (end != kPermanent) lost_ends_.push(end);
 }
 
@@ -134,7 +140,9 @@ LossLedger::Balance LossLedger::balance() {
     reduce(account.lost, std::exchange(account.new_established, 0));
     account.replaced =
         std::min({account.replaced + std::exchange(account.new_young, 0), account.lost, account.young});
+    account.excused = std::min(account.excused, account.lost);
     all.lost += account.lost;
+    all.excused += account.excused;
     all.replaced += account.replaced;
   }
   all.doomed = doomed_ = std::min(doomed_, all.lost);

@@ -36,6 +36,7 @@ class LossLedger {
 
   struct Balance {
     uint64_t lost = 0;      // No established key has made up for these keys.
+    uint64_t excused = 0;   // This many of the lost keys look like finished jobs.
     uint64_t replaced = 0;  // Young keys make up for this many of the lost keys, as long as they live.
     uint64_t doomed = 0;    // Up to this many of the lost keys still exist, because they have not expired.
     uint64_t kept = 0;      // At most this many established keys remain. Keys expire without being noted.
@@ -49,8 +50,10 @@ class LossLedger {
   void forgo_settlement() { is_settled_ = true; }
   // Returns whether the key has been counted as lost.
   bool note(size_t key_hash, uint64_t before, uint64_t after, uint64_t now_ms);
-  // Takes back so many losses of keys without a TTL, or with one.
+  // So many of the lost keys without a TTL, or with one, look like finished jobs.
   void excuse(uint64_t keys, bool are_permanent);
+  // The operator has agreed to the excused losses, so they no longer count.
+  void forget_excused();
   // Whether the key is young, or has been counted as lost.
   bool is_watched(size_t key_hash) const { return watched_.contains(key_hash); }
   void advance(uint64_t now_ms);
@@ -72,6 +75,7 @@ class LossLedger {
   // The keys with a TTL, or those without.
   struct Account {
     uint64_t lost = 0, replaced = 0, young = 0;
+    uint64_t excused = 0;  // This count may exceed `lost` until the next loss or balance().
     uint64_t new_young = 0, new_established = 0;  // since the latest balance()
   };
 

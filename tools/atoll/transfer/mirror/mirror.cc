@@ -6,6 +6,8 @@
 namespace atolldb::tools::migration {
 namespace {
 
+using Change = LossGuard::Change;
+
 constexpr size_t kBatchKeysMax = 1000, kLossesMax = 20'000;
 constexpr uint64_t kBatchBytes = 4U << 20, kLossBytes = 16U << 20;
 // The application waits for a comparison, and each batch costs a round trip to the target.
@@ -93,8 +95,10 @@ Status Mirror::handle_read(Batch& batch) {
       continue;
     }
     const uint64_t before = (*ends)[i], after = keys[i].fingerprint().end();
-    guard_.note(keys[i].key(), before, after, now_ms);
-    (is_cut_short(before, after, now_ms) ? batch.losses : harmless).add(std::move(keys[i]));
+    const Change change = guard_.note(keys[i].key(), before, after, now_ms, batch.pass.is_confirmed);
+    if (change == Change::withheld) continue;
+    if (change != Change::harmless) batch.are_counted.push_back(change == Change::loss);
+    (change == Change::harmless ? harmless : batch.losses).add(std::move(keys[i]));
   }
   if (Status written = write(std::move(harmless)); !written) return written;
   if (Status repeated = uncovered.empty() ? ok() : pass_keys(uncovered, {}); !repeated) return repeated;
@@ -103,8 +107,13 @@ Status Mirror::handle_read(Batch& batch) {
 }
 
 Status Mirror::write_losses(Batch& batch) {
-  const Status admitted = guard_.admit();
-  return admitted ? write(std::exchange(batch.losses, {})) : admitted;
+  if (Status admitted = guard_.admit(); !admitted) return admitted;
+  std::vector<KeyContent> keys = std::exchange(batch.losses, {}).keys;
+  const std::vector<bool> are_counted = std::exchange(batch.are_counted, {});
+  Contents followed;
+  for (size_t i = 0; i < keys.size(); ++i)
+    if (!are_counted[i] || !guard_.withhold(keys[i].key())) followed.add(std::move(keys[i]));
+  return write(std::move(followed));
 }
 
 Status Mirror::finish(Batch& batch) {
@@ -124,7 +133,8 @@ Result<std::vector<uint64_t>> Mirror::choose(std::vector<KeyContent>& contents, 
   for (size_t i = 0; i < all.size(); ++i) {
     const bool is_evicted = pass.action == Action::compare && (*held)[i].end() == kAbsent &&
                             all[i].exists() && target_.ask_if_evicting(keys[i]);
-    const bool differs = !is_evicted && differ(all[i].fingerprint(), (*held)[i], pass.action);
+    const bool is_withheld = pass.action == Action::compare && guard_.withheld().contains(keys[i]);
+    const bool differs = !is_evicted && !is_withheld && differ(all[i].fingerprint(), (*held)[i], pass.action);
     if (differs) pass.different(all[i]);
     if (pass.action == Action::compare || (pass.action == Action::repair && !differs)) continue;
     ends.push_back((*held)[i].end());

@@ -31,6 +31,7 @@ class Mirror {
     std::function<void(const KeyContent&)> different = [](const KeyContent&) {};
     // A pass over parts calls this function now and then. It may use the mirror, and its error ends the pass.
     std::function<Status()> pause = [] { return ok(); };
+    bool is_confirmed = false;  // The losses that the guard withholds are written too.
   };
 
   Mirror(Source& source, Target& target, LossGuard& guard, Claim& claim)
@@ -55,6 +56,7 @@ class Mirror {
   struct Batch {
     const Pass& pass;
     Contents read = {}, losses = {};
+    std::vector<bool> are_counted = {};  // This says which of the `losses` the guard may withhold.
     Instant began = monotonic_now();
   };
 

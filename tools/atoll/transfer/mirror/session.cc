@@ -1,6 +1,7 @@
 #include "tools/atoll/transfer/mirror/session.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "tools/atoll/transfer/cluster/load_steps.h"
@@ -23,7 +24,7 @@ constexpr uint64_t kLargeBytes = 256U << 10, kLargeItems = 1000;
 // Repeated comparisons take at most a tenth of the time.
 constexpr int64_t kRestPerComparison = 9;
 constexpr Duration kComparisonRestMin = Duration::seconds(10);
-constexpr size_t kSuspectsMax = 1000;
+constexpr size_t kSuspectsMax = 1000, kReleasedKeysMax = 10'000;
 
 }  // namespace
 
@@ -97,11 +98,15 @@ Result<Comparison> Session::run() {
     if (!std::exchange(is_cutting_over_, false)) continue;
     if (status && comparison_) return *comparison_;
     if (comparison_) comparison_->is_of_cut_over = false;
-    shared_.console.dismiss_cut_over();
-    shared_.cut_over_fails_at = Instant::never();
-    shared_.console.say("no cut-over, because " + attempt.obstacle + ". The " + shared_.arguments.command +
-                        " goes on following, and you can ask for the cut-over again.");
+    refuse_cut_over(attempt.obstacle);
   }
+}
+
+void Session::refuse_cut_over(const std::string& obstacle) {
+  shared_.console.dismiss_cut_over();
+  shared_.cut_over_fails_at = Instant::never();
+  shared_.console.say("no cut-over, because " + obstacle + ". The " + shared_.arguments.command +
+                      " goes on following, and you can ask for the cut-over again.");
 }
 
 Status Session::listen() {
@@ -142,6 +147,7 @@ Status Session::copy_changes() {
   if (!keys) return keys.error();
   std::erase_if(*keys, [&](const Key& key) -> bool { return stale_[source.part_of(key)]; });
   if (Status copied = copy_keys(*keys); !copied) return copied;
+  announce_withheld_keys();
   copied_until_ = std::min(heard_until_, large_keys_.complete_until());
   if (Status noted = shared_.guard.note_copied_until(copied_until_); !noted) return noted;
   shared_.console.count_changes(taken->names.size());
@@ -249,6 +255,43 @@ Status Session::check_losses() {
   return ok();
 }
 
+void Session::announce_withheld_keys() {
+  const auto& keys = shared_.guard.withheld();
+  if (keys.empty()) shared_.announced_keys = 0;
+  if (keys.size() <= 2 * shared_.announced_keys) return;
+  const bool is_too_early = shared_.announced_keys == 0 && shared_.console.wants_cut_over();
+  shared_.announced_keys = keys.size();
+  shared_.console.say("warning: " + shared_.source.name() +
+                      " has lost most of the copied keys, and their ids have left a list or a sorted set. "
+                      "That is either a queue that drains or a purge, so " +
+                      shared_.target.name() + " keeps " + counted(keys.size(), "lost key") + " such as " +
+                      backup::key_text(*keys.begin()) +
+                      " for now. Asking for the cut-over gives these keys up. If they are not finished jobs, "
+                      "stop the " +
+                      shared_.arguments.command + ", and save the target's data.");
+  if (!is_too_early) return;
+  const std::string obstacle = "it was requested before the warning about lost keys";
+  if (is_cutting_over_)
+    cut_over_.obstacle = obstacle;
+  else
+    refuse_cut_over(obstacle);
+}
+
+Status Session::release_withheld_keys() {
+  const auto& withheld = shared_.guard.withheld();
+  if (withheld.empty()) return ok();
+  shared_.console.say("giving up " + counted(withheld.size(), "lost key") + " that " + shared_.target.name() +
+                      " has kept");
+  while (!withheld.empty()) {
+    std::vector<Key> keys;
+    std::copy_n(withheld.begin(), std::min(withheld.size(), kReleasedKeysMax), std::back_inserter(keys));
+    if (Status copied = shared_.mirror.pass_keys(keys, {.is_confirmed = true}); !copied) return copied;
+  }
+  shared_.guard.confirm_jobs();
+  shared_.announced_keys = 0;
+  return ok();
+}
+
 Status Session::copy_all() {
   while (std::exchange(needs_copy_, false)) {
     shared_.console.show(Phase::copying);
@@ -300,6 +343,7 @@ Status Session::try_cut_over() {
   if (!writes) return writes.error();
   cut_over_.writes = *writes;
   if (Status caught = catch_up(); !caught) return caught;
+  if (Status released = release_withheld_keys(); !released) return released;
   cut_over_.is_watching = true;
   const Instant quiet_until = monotonic_now() + kQuietMin;
   if (!shared_.last_comparison) comparison_.reset();

@@ -48,6 +48,7 @@ struct Following {
   Console console{arguments.command, source.backlog(), arguments.json};
   Instant cut_over_fails_at = Instant::never();
   std::string loss_warning = {};  // The cut-over repeats the guard's latest warning.
+  uint64_t announced_keys = 0;    // The guard withheld this many keys at the latest warning about them.
   bool has_claimed = false, has_invited = false, has_mentioned_skipping = false,
        has_mentioned_siblings = false;
 
@@ -96,6 +97,10 @@ class Session {
   Status judge_removals(Keys keys);
   void note_copied(const KeyContent& key);
   Status check_losses();
+  // Warns about the keys that the guard withholds. A request for the cut-over must follow the first warning.
+  void announce_withheld_keys();
+  Status release_withheld_keys();
+  void refuse_cut_over(const std::string& obstacle);
   // Copies and sweeps until no part is stale.
   Status copy_all();
   Status copy_stale_parts();

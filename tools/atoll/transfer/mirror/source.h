@@ -77,8 +77,9 @@ class Source : public Side {
   virtual bool counts_quickly() const { return false; }
   // Returns how many keys the source has evicted since start().
   virtual Result<uint64_t> count_evictions() { return uint64_t{0}; }
-  // Returns how many commands the source has run that take an item from a list or a sorted set, if it tells.
-  virtual Result<uint64_t> count_pops() { return uint64_t{0}; }
+  // Returns how many commands the source has run that take items from a list or a sorted set. Returns nothing
+  // if the source has no such count.
+  virtual Result<std::optional<uint64_t>> count_pops() { return std::optional<uint64_t>(); }
   // Returns a count that rises when clients change selected keys, but not with evictions. The count may start
   // again. Returns nothing if the source has no such count.
   virtual Result<std::optional<uint64_t>> count_writes() { return std::optional<uint64_t>(); }
