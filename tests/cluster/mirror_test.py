@@ -738,7 +738,8 @@ class Export(Mirror):
 
 
 class ToRedis(Export):
-    stores, quick = (ClusterStore, RedisStore), ("kills_of", "lost_disks", "mapped", "an_index", "a_queue")
+    stores = (ClusterStore, RedisStore)
+    quick = ("kills_of", "lost_disks", "mapped", "an_index_that_is", "a_queue_drains")
 
 
 class BetweenClusters(Export):

@@ -271,10 +271,9 @@ void Session::announce_withheld_keys() {
                       shared_.arguments.command + ", and save the target's data.");
   if (!is_too_early) return;
   const std::string obstacle = "it was requested before the warning about lost keys";
-  if (is_cutting_over_)
-    cut_over_.obstacle = obstacle;
-  else
-    refuse_cut_over(obstacle);
+  if (!is_cutting_over_) return refuse_cut_over(obstacle);
+  cut_over_.obstacle = obstacle;
+  shared_.console.dismiss_cut_over();  // An error may end the session before run() sees the obstacle.
 }
 
 Status Session::release_withheld_keys() {
