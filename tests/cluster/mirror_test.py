@@ -401,14 +401,25 @@ class Mirror(ImportTest):
             self.cut_over(follower)
 
     def test_a_queue_is_not_given_up_by_a_request_that_precedes_the_warning(self) -> None:
-        self.open(*fill(100, "job:"), ("RPUSH", "queue", *range(100)))
+        self.open(*fill(1), *fill(100, "job:"), ("RPUSH", "queue", *range(100)))
         follower = self.following()
         with follower.paused():
             self.source.run(("LPOP", "queue", 100), ("DEL", *names(100, "job:")))
             follower.process.send_signal(signal.SIGUSR1)
         follower.hear("requested before the warning")
         self.assertGreaterEqual(len(self.held()), 50)
+        follower.catch_up()
+        self.assertEqual(follower.states[-1].get("lost_keys_kept"), len(self.held()) - 1)
         self.cut_over(follower)
+
+    def test_a_flush_of_keys_and_their_index_is_no_queue(self) -> None:
+        self.open(*fill(100, "user:"), ("RPUSH", "ids", *range(100)))
+        follower = self.following()
+        with follower.paused():
+            self.source.run(("FLUSHALL",))
+        follower.wait("the mirror stops or warns", lambda: KEEPS in follower.said or WITHHOLDS in follower.said)
+        self.assertNotIn(WITHHOLDS, follower.said)
+        self.assert_keeps(follower, 100)
 
     def test_keys_that_gain_or_lose_a_ttl_are_no_loss(self):
         self.open(*fill(30))
@@ -739,7 +750,7 @@ class Export(Mirror):
 
 class ToRedis(Export):
     stores = (ClusterStore, RedisStore)
-    quick = ("kills_of", "lost_disks", "mapped", "an_index_that_is", "a_queue_drains")
+    quick = ("kills_of", "lost_disks", "mapped", "an_index_that_is", "a_queue_drains", "a_flush_of_keys")
 
 
 class BetweenClusters(Export):

@@ -54,12 +54,19 @@ Console::~Console() {
 
 void Console::show(Phase phase, uint64_t done, uint64_t all) {
   const std::lock_guard lock(mutex_);
-  state_ = {phase, done, std::max(done, all), state_.changes};
+  state_.phase = phase;
+  state_.done = done;
+  state_.all = std::max(done, all);
 }
 
 void Console::count_changes(uint64_t keys) {
   const std::lock_guard lock(mutex_);
   state_.changes += keys;
+}
+
+void Console::show_withheld(uint64_t keys) {
+  const std::lock_guard lock(mutex_);
+  state_.withheld = keys;
 }
 
 void Console::say(const std::string& text) {
@@ -139,6 +146,7 @@ void Console::print(const State& state, Duration lag) {
     object.text("state", phase).number("lag_ms", lag_ms).number("changes", state.changes);
     if (is_following) object.number("keys_behind", state.behind);
     if (counts) object.number("keys_done", state.done).number("keys", state.all);
+    if (state.withheld > 0) object.number("lost_keys_kept", state.withheld);
     object.close();
     std::cout << line << std::endl;
     return;
@@ -148,6 +156,7 @@ void Console::print(const State& state, Duration lag) {
   if (counts) line += std::to_string(state.done) + " of about " + std::to_string(state.all) + " keys, ";
   line += "lag " + std::to_string(lag_ms / 1000) + "." + std::to_string(lag_ms / 100 % 10) + " s, " +
           std::to_string(state.changes) + " changes copied";
+  if (state.withheld > 0) line += ", " + std::to_string(state.withheld) + " lost keys kept";
   std::fprintf(stderr, on_terminal_ ? "\r%s\x1b[K" : "%s\n", line.c_str());
   has_open_line_ = on_terminal_;
 }

@@ -30,6 +30,8 @@ class Console {
   // In the phases `copying` and `verifying`, `done` of about `all` keys have been handled.
   void show(Phase phase, uint64_t done = 0, uint64_t all = 0);
   void count_changes(uint64_t keys);
+  // The target keeps this many keys that the source has lost.
+  void show_withheld(uint64_t keys);
   // Prints a line that stays.
   void say(const std::string& text);
   // Says how to ask for the cut-over, unless that has been said before.
@@ -41,7 +43,7 @@ class Console {
  private:
   struct State {
     Phase phase = Phase::copying;
-    uint64_t done = 0, all = 0, changes = 0, behind = 0;
+    uint64_t done = 0, all = 0, changes = 0, behind = 0, withheld = 0;
     friend bool operator==(const State&, const State&) = default;
   };
 

@@ -235,7 +235,9 @@ Status LossGuard::judge_balance() {
         replaced + std::min(balance.kept, excess(*remaining, balance.doomed + balance.replaced));
     const uint64_t tolerated = std::max(kept, kLostKeysMin - 1), unexcused = excess(lost, balance.excused);
     withholds_ = lost > tolerated;
-    if (unexcused > tolerated)
+    // Where no pops are counted, a flush also empties the queues. Only a flush takes every key in one step.
+    const bool is_flush = !pops_ && kept == 0 && withheld_.empty();
+    if ((is_flush ? lost : unexcused) > tolerated)
       return loss(
           (balance.doomed > 0 ? "has lost, or has shortened the TTLs of, at least " : "has lost at least ") +
           std::to_string(lost) + " keys, and is left with " + std::to_string(kept) + " of the copied keys");

@@ -257,6 +257,7 @@ Status Session::check_losses() {
 
 void Session::announce_withheld_keys() {
   const auto& keys = shared_.guard.withheld();
+  shared_.console.show_withheld(keys.size());
   if (keys.empty()) shared_.announced_keys = 0;
   if (keys.size() <= 2 * shared_.announced_keys) return;
   const bool is_too_early = shared_.announced_keys == 0 && shared_.console.wants_cut_over();
