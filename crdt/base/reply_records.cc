@@ -5,6 +5,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/placement.h"
+#include "crdt/base/transaction_records.h"
 
 namespace atolldb {
 
@@ -21,10 +22,27 @@ Bytes mark_of_record_id(BytesView id) {
   mark.resize(kRecordMarkBytes);
   return mark;
 }
+
+Bytes inverted(Bytes mark) {
+  for (char& byte : mark) byte = static_cast<char>(~byte);
+  return mark;
+}
 }  // namespace
 
 bool has_record_mark(KeyView key) {
-  return id_of_record(key).ends_with(mark_of_record_id(id_of_record(key)));
+  const BytesView id = id_of_record(key);
+  const Bytes mark = mark_of_record_id(id);
+  return id.ends_with(mark) || id.ends_with(inverted(mark));
+}
+
+bool is_transaction_record(KeyView key) {
+  return has_record_shape(key) && id_of_record(key).ends_with(inverted(mark_of_record_id(id_of_record(key))));
+}
+
+Key transaction_record_of(KeyView owner, BytesView transaction_id, uint8_t chunk) {
+  static_assert(kTransactionIdBytes + 1 == kRecordMarkAt);
+  const Bytes id = Bytes(transaction_id) + static_cast<char>(chunk);
+  return unmarked_record_of(owner, id + inverted(mark_of_record_id(id)));
 }
 
 bool has_random_record_id(KeyView key) {
@@ -52,9 +70,10 @@ KeyView Placement::anchor_of(KeyView key) const {
 
 KeyPlace Placement::place_record_shaped(KeyView key, std::optional<PartitionId> holder) const {
   const uint64_t hash = siphash24(seed, key.bytes());
-  // The records of one key spread over all leaves of that key's partition.
+  // The reply records of one key spread over all leaves of that key's partition.
+  const uint64_t hashes = is_transaction_record(key) ? kTransactionRecordHashes : UINT64_MAX / partitions;
   const auto as_record_in = [&](PartitionId partition) {
-    return KeyPlace{partition, first_hash(raw(partition)) + hash % (UINT64_MAX / partitions)};
+    return KeyPlace{partition, first_hash(raw(partition)) + hash % hashes};
   };
   if (by_slots) return as_record_in(partition_by_slots(anchor_of(key)));
   const PartitionId own = partition_of(hash),

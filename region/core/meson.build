@@ -110,6 +110,9 @@ region_core_with_canaries = files(
   'state/store_rows.cc',
   'state/write_windows.cc',
   'operations/read_keys.cc',
+  'routing/settler.cc',
+  'scheduler/commit_records.cc',
+  'scheduler/key_scheduler_holds.cc',
 )
 region_core_with_canaries_lib = static_library('region_core_with_canaries', region_core_with_canaries,
   include_directories: root_inc,
@@ -197,6 +200,7 @@ region_core_lib = static_library('region_core',
   'state/watches.cc',
   'upkeep.cc',
   'versions.cc',
+  'replica/transaction_record.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [pch['core'], crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])

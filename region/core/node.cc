@@ -99,6 +99,10 @@ void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
   // check_news() may find damage and end this incarnation, whose votes must then not be sent.
   check_news();
   state_.work.out.open_gates(state_.journal.durable);  // Releases messages whose log is already synced.
+  if (settler_.has_news()) {
+    hurry();
+    settler_.advance();
+  }
   if (state_.work.awaited.any_changed()) waiters_.wake();
   router_.barriers().send_questions();
   coordinators_.ask_for_confirmations();

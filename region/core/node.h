@@ -29,6 +29,7 @@
 #include "region/core/routing/router.h"
 #include "region/core/routing/script_lookups.h"
 #include "region/core/routing/script_runner.h"
+#include "region/core/routing/settler.h"
 #include "region/core/routing/slot_owners.h"
 #include "region/core/routing/waiters.h"
 #include "region/core/state/node_state.h"
@@ -172,6 +173,7 @@ class Node {
   Folding folding_{state_, state_.work, partitions_, hints_.store()};
   Memory memory_;
   Router router_;
+  Settler settler_{state_, state_.work, router_};
   Upkeep upkeep_;
   NodeDisk disk_;
   Moves moves_;

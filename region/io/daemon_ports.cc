@@ -41,6 +41,9 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.scripts = daemon.scripts;
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
   out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
+  out.commits_across_groups = [&daemon] {
+    return daemon.engine->allows(region::Feature::commits_across_groups);
+  };
   out.copies_keys = [&daemon] { return daemon.engine->allows(region::Feature::copies); };
   if (region.stretched)
     out.bundles_pops = [&daemon] { return daemon.engine->allows(region::Feature::bundled_pops); };

@@ -1,5 +1,7 @@
 #include "region/node/region_report.h"
 
+#include "region/core/replica/transaction_record.h"
+
 namespace atolldb::node {
 
 region::RegionReport region_report(const region::Node& node, const wan::Streams& streams,
@@ -23,7 +25,8 @@ region::RegionReport region_report(const region::Node& node, const wan::Streams&
     }
     const bool busy = partition->staging.complete() || streams.holds_departed(id) ||
                       partition->conditional.has_inherited() ||
-                      (is_closed && !partition->conditional.pending().empty());
+                      (is_closed && (!partition->conditional.pending().empty() ||
+                                     !region::find_records(node.state(), *partition).empty()));
     out.replicas.push_back({id,
                             leads,
                             busy,

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/big_endian.h"
 #include "crdt/base/utf8.h"
 #include "crdt/bits/sketch.h"
 #include "crdt/encoding/digest.h"
@@ -237,6 +238,25 @@ uint64_t silence_ms(const region::NodeState& state, const topology::Region& regi
   return since > kUnheard ? static_cast<uint64_t>((state.now.monotonic - since).as_millis()) : 0;
 }
 
+// Describes the transaction that has waited longest for its decision, unless that wait is still ordinary.
+json undecided_transaction(region::Node& node) {
+  Duration longest = Duration::seconds(3);
+  json found;
+  for (const auto& [id, partition] : node.partitions()) {
+    const region::Coordinator* coordinator = node.peek_coordinator(id);
+    const auto oldest =
+        coordinator != nullptr ? coordinator->scheduler().records().oldest_undecided() : std::nullopt;
+    if (!oldest || oldest->waited <= longest) continue;
+    longest = oldest->waited;
+    found = {{"id",
+              std::to_string(read_big_endian(BytesView(oldest->transaction_id).substr(0, sizeof(uint32_t))))},
+             {"partition", raw(id)},
+             {"deciding_partition", raw(oldest->decider)},
+             {"waited_ms", longest.as_millis()}};
+  }
+  return found;
+}
+
 const char* limit_name(wan::Streams::Limit limit) {
   if (limit == wan::Streams::Limit::none) return "none";
   return limit == wan::Streams::Limit::link ? "link" : "receiver";
@@ -416,6 +436,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"copy_waits", state.work.counted.copy_waits},
       {"copy_waits_failed", state.work.counted.copy_waits_failed},
       {"copy_waits_fault", wait_fault},
+      {"undecided_transaction", undecided_transaction(node)},
       {"backup_age_ms", last_backup_ms == 0 ? json() : json(now_ms - std::min(now_ms, last_backup_ms))},
       {"stream_entries_late", state.held.rows.late_items()},
       {"conflicts_dropped", state.work.counted.conflicts_dropped},

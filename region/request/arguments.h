@@ -143,8 +143,12 @@ using IsWoken = Flag<1 << 22, Op::transaction, Op::xread, Op::xreadgroup>;
 using HasChecks = Flag<1 << 23, Op::transaction>;
 using WantsContext = Flag<1 << 24, Op::transaction>;
 // The uncommitted transaction only learns whether it would be refused, and gets neither replies nor a lock.
-// Its last command is DISCARD, at which a node that ignores this flag fails with Errc::invalid.
+// Its last command is DISCARD. Only version 0.6 sends this flag.
 using IsDryRun = Flag<1 << 25, Op::transaction, Op::transaction_read>;
+// The request belongs to a commit across groups (request_commit.h). With TriesLock too, it fails with
+// Errc::busy rather than wait while another transaction has locked keys of its group.
+using HasCommitStep = Flag<1 << 17, Op::transaction, Op::transaction_read>;
+using TriesLock = Flag<1 << 19, Op::transaction, Op::transaction_read>;
 // The request may use all keys of its key's group, and has two further arguments (request_transaction.h).
 using UsesGroup = ProgramFlag<2048>;
 // A script begins in this database minus 1. With 0, the script begins in the database of the request's key.

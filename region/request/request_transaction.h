@@ -4,7 +4,7 @@
 // Op::transaction and Op::transaction_read:
 // - value: the commands, in the Redis protocol. The flags are arg::Resp3 and TransactionFlag.
 // - args[0]: a watch token that must still be valid, or empty.
-// - args[1]: the name under which the transaction claims watched keys and holds (locks) keys, or empty.
+// - args[1]: the name under which the transaction holds (locks) keys, or empty. See also request_commit.h.
 // - Further args: the sources of the scripts that the commands name by their digests.
 // - Response::found: the token was valid, and the commands ran.
 // - Response::values: their replies. Response::number: 1 if the commands have written.
@@ -28,12 +28,14 @@
 #include <optional>
 #include <vector>
 
+#include "crdt/base/transaction_records.h"
 #include "region/request/arguments.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
 
-// These numbers are sent between nodes, so they must never change.
+// These numbers are sent between nodes, so they must never change. Only versions before 0.7 send the last
+// three.
 enum class WatchAction : uint8_t {
   begin = 0,    // Response::value: a token, which is valid until the key changes
   check = 1,    // Response::found: the token is valid, and no transaction has claimed the key
@@ -80,7 +82,7 @@ inline bool stays_open(const Request& request) { return has_flag(request, Transa
 // Returns whether the request may run while another transaction has uncommitted writes (an open draft) on the
 // key. A read that locks the key itself may not.
 inline bool is_plain_read(const Request& request) {
-  return reads_key(request.op) && !has_flag(request, TransactionFlag::goes_on);
+  return reads_key(request.op) && !has_flag(request, TransactionFlag::goes_on) && !stays_open(request);
 }
 inline bool is_yielding(const Request& request) { return has_flag(request, TransactionFlag::yields); }
 
@@ -100,9 +102,16 @@ inline BytesView watch_token_of(const Request& request) {
   return request.args.empty() || arg::HasChecks::of(request) ? BytesView() : BytesView(request.args[0]);
 }
 
+inline constexpr size_t kGrantBytes = 8, kLockNameBytes = kTransactionIdBytes + kGrantBytes;
+
 // Returns the name under which the transaction claims and locks keys, or an empty view.
 inline BytesView name_of_transaction(const Request& request) {
-  return request.args.size() > 1 ? BytesView(request.args[1]) : BytesView();
+  if (request.args.size() <= 1) return {};
+  return BytesView(request.args[1]).substr(0, arg::HasCommitStep::of(request) ? kLockNameBytes : SIZE_MAX);
+}
+// Returns whether the request follows the lock of a commit across groups. It fails at once without that lock.
+inline bool continues_commit(const Request& request) {
+  return arg::HasCommitStep::of(request) && has_flag(request, TransactionFlag::continues);
 }
 
 // -- Scripts and transactions on several keys (rule 49 of docs/internals/replication.md)

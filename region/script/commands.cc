@@ -29,7 +29,8 @@ constexpr size_t kWordShown = 128;
 bool is_for_scripts(const Command& command, bool has_groups) {
   const bool stores = writes_key_at(command, 0) && !writes_key_at(command, 1);
   if (resp::walks_database(command) || stores) return has_groups;
-  if (command.has(Command::kAnywhere | Command::kPublishes | Command::kSelects)) return true;
+  if (command.has(Command::kAnywhere | Command::kPublishes) || command.control == resp::Control::select)
+    return true;
   return !command.keys.empty() && (command.flags & (Command::kAtOnce | Command::kScript)) == 0 &&
          BytesView(command.group) != "atoll";
 }

@@ -52,7 +52,7 @@ SUB_FOLDERS = {
     "region/core": ["formats", "cluster", "state", "clocks", "replica", "operations", "quorum", "commit", "scheduler",
                     "coordinator", "routing", "repair", "healing"],
     "region/node": ["events", "races"],
-    "region/resp": ["protocol", "dispatch", "cluster", "commands", "waits", "transactions", "connection"],
+    "region/resp": ["protocol", "dispatch", "cluster", "transactions", "commands", "waits", "connection"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "joining", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "joining", "deploy", "keys",

@@ -25,7 +25,7 @@ class RedisClient {
       : world_(world), at_(node), name_("cli" + std::to_string(1000 + number)), number_(number) {
     node_.wall_us = [this] { return static_cast<uint64_t>(world_.now().ns / 1000); };
     node_.placement = world.topology().placement;
-    node_.takes_transactions = [] { return true; };
+    node_.takes_transactions = node_.commits_across_groups = [] { return true; };
     node_.note_split = [this](const char* command) { splits += command; };
   }
 

@@ -24,6 +24,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/late_increments.h"
 #include "region/core/replica/origin.h"
+#include "region/core/replica/transaction_record.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
 #include "region/core/state/value_share.h"
@@ -456,7 +457,7 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta, const crdt::DotSet& passed_f
 Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
                                std::span<const Request* const> writes, std::span<PendingAnswer> answers) {
   if (needs_full_disk(term_.node, term_.quorum.members()) && !crdt::only_removes(delta) &&
-      !canary("full_quorum_gets_writes"))
+      !carries_own_record(term_.node, delta) && !canary("full_quorum_gets_writes"))
     return {Errc::full, why_no_room()};
   Entry entry{term_.next_stamp(), receipts, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
   if (canary("script_without_verdict") || canary("batch_without_verdict")) entry = {entry.stamp, {}, encoded};

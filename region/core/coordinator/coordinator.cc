@@ -47,7 +47,7 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
       reads_(term_, answers_, weak_, session_waits_, *watermarks_, [this] { log_entered(); }),
       writes_(term_, committer_, answers_, weak_, reads_,
               [this](const auto&... write) { scheduler_.waits().hold_removal(write...); }),
-      scheduler_(term_, reads_, writes_, [this](const auto&... request) { execute(request...); }),
+      scheduler_(term_, committer_, reads_, writes_, [this](const auto&... request) { execute(request...); }),
       incoming_(term_, committer_, scheduler_.waits()),
       progress_(term_),
       handover_(node.peers.distance()),
@@ -95,7 +95,10 @@ void Coordinator::on_synced() {
   // Reads of the whole partition wait until W replicas have the sync's updates, so the followers are asked
   // without delay to fetch them.
   for (Follower& follower : term_.quorum.followers()) follower.exchange_asked = Instant{INT64_MIN / 2};
-  if (term_.active) answers_.note_committed(term_.partition.raise_stamp(term_.next_stamp()));
+  if (term_.active) {
+    answers_.note_committed(term_.partition.raise_stamp(term_.next_stamp()));
+    scheduler_.records().load();
+  }
   on_caught_up();
 }
 
@@ -175,6 +178,7 @@ void Coordinator::activate() {
                                        " epoch=" + to_string(term_.epoch) + " in_flight=" +
                                        std::to_string(term_.partition.commits.uncommitted().size()));
   term_.verdicts.begin();
+  scheduler_.records().load();
   for (Follower& follower : term_.quorum.followers())
     if (follower.promise_counts) replicator_.pump(follower);
   if (canary("takeover_settles_all")) term_.partition.mark_committed(term_.partition.data().clock());
@@ -219,6 +223,10 @@ bool Coordinator::commit_indexed(const Dot& dot) {
     if (!partition.carry_out(dot)) return false;
     wake_waiters_of(key);
     for (const Key& one : more_keys) wake_waiters_of(one);
+    if (CommitRecords& records = scheduler_.records(); !records.empty()) {
+      records.note_committed(key);
+      for (const Key& one : more_keys) records.note_committed(one);
+    }
   }
   partition.mark_committed(dot);
   incoming_.arrivals().committed(dot);
@@ -354,6 +362,7 @@ void Coordinator::on_merged() {
       if (follower.open_promise) prepare(follower);
     return;
   }
+  scheduler_.records().load();
   scheduler_.waits().release_held_back();
   commit_held();
 }
@@ -466,6 +475,7 @@ bool Coordinator::tick() {
   }
   session_waits_.tick();
   resume_sessions();
+  scheduler_.records().tick();
   watermarks_->tick();
   if (term_.verdicts.all_held()) log_entered();
   // A Progress message implies that this epoch has begun to serve, so none may be sent earlier (rule 12).

@@ -72,6 +72,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Returns whether a draft, a pending write or a merge in steps may still change the key.
   bool is_in_use(KeyView key) const;
   KeyScheduler& scheduler() { return scheduler_; }
+  const KeyScheduler& scheduler() const { return scheduler_; }
   const ReadPath& reads() const { return reads_; }
   IncomingUpdates& incoming() { return incoming_; }
   const IncomingUpdates& incoming() const { return incoming_; }

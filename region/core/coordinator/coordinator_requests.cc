@@ -37,6 +37,10 @@ struct Coordinator::Handlers {
     self.term_.raise_to_seen(request);
     answer_watch(self.term_, self.reads_, request, to, deadline);
   }
+  void settle() const {
+    self.scheduler_.records().settle(request, to, deadline);
+    self.scheduler_.run_released();
+  }
   void track() const { answer_poll(self.term_, self.reads_, request, to, deadline); }
   void read_frontier() const;
 
@@ -54,6 +58,7 @@ void Coordinator::Handlers::read_frontier() const {
   term.work.effects.for_streams().awaited = true;
   crdt::DotSet dots = term.partition.data().clock();
   for (const auto& [dot, pending] : term.partition.conditional.pending()) dots.insert(dot);
+  for (const Dot& dot : term.reserved_dots) dots.insert(dot);
   if (canary("frontier_of_committed")) dots = term.partition.commits.committed();
   if (!request.value.empty()) {
     crdt::Reader reader(request.value);
@@ -132,7 +137,7 @@ void Coordinator::resign(const char* why) {
 bool Coordinator::is_in_use(KeyView key) const {
   const KeyLocks& locks = scheduler_.waits().locks();
   const Partition& partition = term_.partition;
-  return locks.is_in_transaction(key) || locks.is_held(key) || partition.conditional.waits_for(key) ||
+  return locks.is_in_use(key) || partition.conditional.waits_for(key) ||
          partition.conditional.has_inherited(key) || partition.data().is_half_merged(key);
 }
 
@@ -142,8 +147,8 @@ uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
   // A busy string nearly always has a pending write, and needs its folds most.
   const KeyLocks& locks = scheduler_.waits().locks();
   const Partition& partition = term_.partition;
-  const bool collects = !locks.is_in_transaction(key) && !locks.is_held(key) &&
-                        !partition.conditional.has_inherited(key) && !partition.data().is_half_merged(key) &&
+  const bool collects = !locks.is_in_use(key) && !partition.conditional.has_inherited(key) &&
+                        !partition.data().is_half_merged(key) &&
                         !crdt::marks_of({partition.data(), key}).empty();
   const uint64_t later_ms = term_.next_stamp().wall_ms() + kLookAgainMs;
   if (!collects) return later_ms;

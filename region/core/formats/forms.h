@@ -84,6 +84,7 @@ enum class Feature : uint8_t {
   exact_backups = 16,          // Dumps and the change feed give backups every value with its expiry time.
   string_patches = 16,         // With several regions, a change of a string in extents is a patch (rule 84).
   copied_sums = 16,            // A copy of a counter has a mark, so that it conflicts with an equal copy.
+  commits_across_groups = 16,  // Transactions on several groups use a two-phase commit (rule 108).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

@@ -17,6 +17,7 @@ std::optional<Horizon> Horizons::report(const crdt::DotSet& seen) {
   if (!seen_by_all().covers(seen)) return std::nullopt;
   crdt::DotSet issued = term_.partition.data().clock();
   for (const auto& [dot, write] : term_.partition.conditional.pending()) issued.insert(dot);
+  for (const Dot& dot : term_.reserved_dots) issued.insert(dot);
   return Horizon{term_.partition.id, seen, std::move(issued), confirm_revision()};
 }
 

@@ -5,6 +5,8 @@
 // - The epoch never changes. A node that coordinates the partition again does so with a new Term.
 // - A candidate becomes active at most once, and a deposed coordinator stays deposed.
 
+#include <set>
+
 #include "region/core/operations/replies.h"
 #include "region/core/quorum/quorum.h"
 #include "region/core/quorum/verdicts.h"
@@ -38,6 +40,8 @@ struct Term {
   // committed here (horizons.h).
   crdt::DotSet horizon = {};
   Instant horizon_at{INT64_MIN};
+  // Prepared updates have these dots. Like pending writes, they may be acknowledged, but are in no row yet.
+  std::set<Dot> reserved_dots = {};
 
   Instant now() const { return node.now.monotonic; }
   // Returns whether a corrupt row has been read. If so, the partition must not answer any request.

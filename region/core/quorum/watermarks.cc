@@ -19,7 +19,7 @@ bool Watermarks::want(crdt::Hlc at_least, bool entered) {
   wanted_ = std::max({wanted_, at_least, entered ? term_.partition.stamp() : crdt::Hlc{}});
   if (wanted_ <= latest_)
     term_.work.effects.for_streams().marked.insert(term_.partition.id);
-  else if (!making_)
+  else if (is_wanted())
     begin();
   return true;
 }
@@ -36,6 +36,7 @@ void Watermarks::begin() {
   making_->uncommitted.reserve(term_.partition.commits.uncommitted().size());
   for (const auto& [dot, entered] : term_.partition.commits.uncommitted())
     making_->uncommitted.push_back(dot);
+  making_->reserved.assign(term_.reserved_dots.begin(), term_.reserved_dots.end());
   making_->bulk = !term_.partition.commits.bulk().empty();
   term_.work.out.run_when(term_.node.store.log_end(), [weak = weak_from_this(), stamp = making_->stamp] {
     const auto alive = weak.lock();
@@ -69,18 +70,39 @@ bool Watermarks::is_raised() const {
                                  [this](NodeNumber node) { return making_->logged.contains(node); });
 }
 
+bool Watermarks::awaits_prepared(Making& made) const {
+  const auto is_open = [this](const Dot& dot) {
+    return term_.reserved_dots.contains(dot) || term_.partition.commits.is_uncommitted(dot);
+  };
+  while (!made.reserved.empty() && !is_open(made.reserved.back())) made.reserved.pop_back();
+  return !made.reserved.empty();
+}
+
+void Watermarks::publish(crdt::Hlc stamp) {
+  latest_ = stamp;
+  held_.reset();
+  term_.work.effects.for_streams().marked.insert(term_.partition.id);
+}
+
+// A prepared update may extend a TTL, and its session may be on its way to another region, so the watermark
+// waits for it. Reads of other keys need only the logged timestamp, and the decision may be waiting for them.
 void Watermarks::complete() {
-  if (!making_ || term_.partition.highest() != term_.epoch) return;
+  if ((!making_ && !held_) || term_.partition.highest() != term_.epoch) return;
+  if (held_ && !awaits_prepared(*held_)) publish(held_->stamp);
+  if (!making_) return;
   auto& uncommitted = making_->uncommitted;
   while (!uncommitted.empty() && !term_.partition.commits.is_uncommitted(uncommitted.back()))
     uncommitted.pop_back();
   if (!uncommitted.empty() || (making_->bulk && !term_.partition.commits.bulk().empty()) || !is_raised())
     return;
-  latest_ = making_->stamp;
-  making_.reset();
-  term_.work.effects.for_streams().marked.insert(term_.partition.id);
-  made_(latest_);
-  if (latest_ < wanted_ && !making_) begin();
+  std::unique_ptr<Making> made = std::move(making_);
+  raised_ = made->stamp;
+  if (!awaits_prepared(*made))
+    publish(made->stamp);
+  else if (!held_)
+    held_ = std::move(made);
+  made_(raised_);
+  if (is_wanted()) begin();
 }
 
 // Updates that full replicas have refused commit only after expired keys are gone. Reads and removals of
@@ -95,7 +117,8 @@ void Watermarks::retry() {
 
 void Watermarks::tick() {
   if (making_ && term_.now() - making_->asked > kRaiseEvery + term_.node.peers.distance()) retry();
-  if (!making_ && latest_ < wanted_) begin();
+  if (held_) complete();
+  if (is_wanted()) begin();
 }
 
 }  // namespace atolldb::region

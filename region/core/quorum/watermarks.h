@@ -22,7 +22,8 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
   // that the partition has so far. Returns false if `at_least` is further ahead than clock skew allows.
   bool want(crdt::Hlc at_least, bool entered);
   crdt::Hlc latest() const { return latest_; }
-  // W logs have this timestamp. It exceeds latest() only if full disks keep earlier updates from committing.
+  // W logs have this timestamp. It exceeds latest() only if full disks keep earlier updates from committing,
+  // or while prepared updates wait for their decisions.
   crdt::Hlc raised() const { return std::max(raised_, latest_); }
   bool idle() const { return !making_ && wanted_ <= latest_; }
 
@@ -41,8 +42,12 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
     bool own = false;              // This node's synced log has the timestamp.
     std::set<NodeNumber> logged;   // the other replicas whose logs have the timestamp
     Instant asked;
+    std::vector<Dot> reserved;  // These are the dots of the updates that were prepared at the beginning.
   };
 
+  bool is_wanted() const { return !making_ && (held_ ? raised() : latest_) < wanted_; }
+  bool awaits_prepared(Making& made) const;
+  void publish(crdt::Hlc stamp);
   void begin();
   void ask();
   void retry();
@@ -52,6 +57,7 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
   const std::function<void(crdt::Hlc)> made_;
   crdt::Hlc latest_, wanted_, raised_;
   std::unique_ptr<Making> making_;
+  std::unique_ptr<Making> held_;  // This watermark only waits for prepared updates.
 };
 
 }  // namespace atolldb::region

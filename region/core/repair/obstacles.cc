@@ -5,6 +5,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/causality/floors.h"
 #include "crdt/deltas/difference.h"
+#include "region/core/replica/transaction_record.h"
 
 namespace atolldb::region {
 namespace {
@@ -29,6 +30,15 @@ bool has_same_updates(const Partition& partition, const AskFold& question) {
     return false;
   const crdt::DotSet held = crdt::beneath(partition.data().clock(), question.floors);
   return crdt::hash_of_clock(held) == question.issued || (held.empty() && !partition.is_member());
+}
+
+// A prepared update enters under the dot that it has reserved, which a fold would turn into a filler.
+bool has_prepared_update(const NodeState& node, const Partition& partition, const AskFold& question) {
+  const auto is_beneath = [&](const Key& key) {
+    const std::optional<StoredRecord> stored = read_record(node, partition, key);
+    return stored && question.floors.contains(stored->dot);
+  };
+  return std::ranges::any_of(find_records(node, partition), is_beneath) && !canary("fold_over_prepared");
 }
 
 // Returns whether this node would refuse every update of the compacted incarnations that is still in flight.
@@ -58,6 +68,7 @@ FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, co
   if (has_hints(hints, question)) return FoldObstacle::hints;
   if (partition != nullptr && !has_same_updates(*partition, question) && !canary("fold_over_differences"))
     return FoldObstacle::behind;
+  if (partition != nullptr && has_prepared_update(node, *partition, question)) return FoldObstacle::behind;
   const bool is_home = node.region_of(question.epoch.node) == node.region;
   return !is_home || refuses_stragglers(node, partition, question) ? FoldObstacle::none
                                                                    : FoldObstacle::behind;

@@ -8,6 +8,7 @@
 #include "crdt/replica/conflicts.h"
 #include "crdt/rows/row_key.h"
 #include "region/core/replica/predecessors.h"
+#include "region/core/replica/transaction_record.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/prefetch.h"
 
@@ -115,7 +116,8 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
       std::max(delta.rows(), may_be_huge ? entry.delta.size() / LargeUpdates::kBytesLikeRow : 0);
   work_.large_updates.note(node_.now.monotonic, rows);
   const bool from_reserve = crdt::only_removes(delta) || (is_held && has_room_to_apply(node_)) ||
-                            (waits && is_blocking(node_, *this, entry));
+                            (waits && is_blocking(node_, *this, entry)) ||
+                            (carries_own_record(node_, delta) && !canary("full_disk_refuses_record"));
   if (!(from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
   DeltaRecord record{id,           entry.epoch.number == 0 ? epoch : entry.epoch,
                      entry.stamp,  entry.request_id,

@@ -98,6 +98,8 @@ class Partition {
   RemoteProgress remote;
   ProgressOrder progress_order;
   UncommittedWatch uncommitted_watch;
+  // This process has reserved these dots for prepared updates, whose records have these keys (rule 108).
+  std::map<Dot, Key> reserved_dots;
 
   // -- Membership
 

@@ -63,10 +63,12 @@ constexpr bool has_usable_form(const OpInfo& row) {
 static_assert(std::ranges::all_of(kOperations, has_usable_form),
               "a row names a form that forms.h lacks, or does not name its feature");
 
-// Returns why the region takes no requests, or an empty string.
-std::string why_closed(const NodeState& node) {
+// Returns why the region does not take the request, or an empty string. A closed region still has to apply
+// the transactions that it has acknowledged.
+std::string why_closed(const NodeState& node, const Request& request) {
   const bool arrives = node.step == topology::RegionStep::arriving;
-  if (node.region_serves() || (!arrives && canary("closed_region_serves"))) return {};
+  if (node.region_serves() || request.op == Op::settle || (!arrives && canary("closed_region_serves")))
+    return {};
   return "region " + node.home().name +
          (arrives ? " is being added to the cluster, and serves once `atoll topology apply` has completed"
                   : " is being removed from the cluster; use another region");
@@ -105,10 +107,12 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request, s
                                        std::to_string(node_.topology.regions.size()) + " regions");
   if (in_flight >= kInWorkMax)
     return refuse(Errc::busy, "this node has too many requests in flight; try again soon");
-  const bool completes_write = request.op == Op::frontier && !request.forwarded;
+  const bool completes_write = (request.op == Op::frontier && !request.forwarded) ||
+                               request.op == Op::settle || continues_commit(request);
   if (node_.leaving && !completes_write)
     return refuse(Errc::unavailable, "this node is stopping; use another one");
-  if (std::string why = why_closed(node_); !why.empty()) return refuse(Errc::unavailable, std::move(why));
+  if (std::string why = why_closed(node_, request); !why.empty())
+    return refuse(Errc::unavailable, std::move(why));
   return false;
 }
 
@@ -221,7 +225,7 @@ void Router::take_returned() {
 
 Placed Router::place(Job& job) {
   // The region may have closed to clients while the request was queued.
-  std::string why = why_closed(node_);
+  std::string why = why_closed(node_, job.request);
   if (job.to.turn < first_valid_turn_ && !job.request.forwarded)
     why = "this node has only now received the cluster's users; try again";
   if (!why.empty()) {

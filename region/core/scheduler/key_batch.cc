@@ -102,9 +102,11 @@ bool KeyBatch::admit_in_bundle(const Request& request, bool is_independent) {
 }
 
 bool KeyBatch::add_part(const Request& part) {
+  constexpr size_t kBytesOfLock = 512;
+  const size_t added = part.value.size() + (bytes_ == 0 ? kBytesOfLock : 0);
   parts += part.value.empty() ? 0 : 1;
-  bytes_ += part.value.size();
-  return (node_bytes_ += part.value.size()) <= kOpenDraftBytesMax;
+  bytes_ += added;
+  return (node_bytes_ += added) <= kOpenDraftBytesMax;
 }
 
 bool KeyBatch::try_keep_memory(const Request& transaction) {

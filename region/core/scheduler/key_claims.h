@@ -26,10 +26,11 @@ class KeyClaim {
   static constexpr size_t kKeysMax = 4'096;  // counted by key_weight()
   enum class State : uint8_t {
     unlisted,
-    waiting,  // The request has a place in the order of each key, under `ticket`.
-    running,  // The request has paused.
-    held,     // The transaction `holder` has locked the keys until its next request.
-    pending,  // The update `dot` has read the keys, and is not applied yet.
+    waiting,   // The request has a place in the order of each key, under `ticket`.
+    running,   // The request has paused.
+    held,      // The transaction `holder` has locked the keys until its next request.
+    pending,   // The update `dot` has read the keys, and is not applied yet.
+    prepared,  // A transaction across groups has prepared an update of the keys (commit_records.h).
   };
 
   // `home` is the key in whose queue the request waits.
@@ -53,6 +54,7 @@ class KeyClaim {
   Bytes holder;
   Dot dot;
   bool blocks_reads = false;
+  mutable bool has_met_arrival = false;  // An update from elsewhere has been offered for a prepared key.
   std::optional<Key> busy_key;  // This key was busy at the latest check, so the next check begins with it.
 
  private:
@@ -79,6 +81,11 @@ class KeyClaims {
   template <typename Test>
   bool any_in_group_of(KeyView key, const Test& test) const {
     return any_of(listed_, key, test);
+  }
+  bool has_prepared_before(uint64_t ticket) const {
+    return std::ranges::any_of(listed_, [ticket](const KeyClaim* claim) {
+      return claim->state() == KeyClaim::State::prepared && claim->ticket < ticket;
+    });
   }
   bool has(KeyView key, KeyClaim::State state) const {
     return any_on(key, [state](const KeyClaim& claim) { return claim.state() == state; });

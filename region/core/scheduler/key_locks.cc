@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/request/request_commit.h"
 #include "region/request/request_list.h"
 
 namespace atolldb::region {
@@ -20,6 +21,7 @@ bool is_of_holder(const Request& request) {
 // transactions wait for each other. A lock between the parts of a split transaction admits only its owner.
 // The others wait, which cannot deadlock, because the owner's next part waits for no other key.
 bool is_admitted_by(const Request& request, const KeyClaim& hold) {
+  if (continues_commit(request)) return true;
   return is_of_holder(request) &&
          (!hold.blocks_reads || (is_transaction(request.op) && hold.holder == name_of_transaction(request)));
 }
@@ -54,6 +56,11 @@ bool is_checked_by_operation(const Request& request) {
 }
 }  // namespace
 
+Duration extra_lease_of(const Request& transaction) {
+  constexpr uint32_t kExtraLeaseMsMax = 120'000;
+  return Duration::millis(std::min(commit_step_of(transaction).extra_lease_ms, kExtraLeaseMsMax));
+}
+
 bool KeyLocks::passes_tickets(const Asker& asker) const {
   const Request& request = asker.request;
   return asker.is_short_read() || request.passes_holds || is_woken_pop(request) ||
@@ -80,6 +87,8 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
     case KeyClaim::State::pending:
       return !reads_key(request.op) && partition_.conditional.waits(other.dot) &&
              !canary("write_passes_pending_reader");
+    case KeyClaim::State::prepared:
+      return !continues_commit(request) && !(reads_key(request.op) && canary("read_passes_prepared"));
     case KeyClaim::State::unlisted:
       break;
   }
@@ -136,7 +145,11 @@ bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {
          (!asker.is_in_draft && must_not_begin(asker, key));
 }
 
+// A prepared update may be acknowledged, so a read of all keys waits for those that were prepared before it.
 bool KeyLocks::blocks(const Asker& asker) const {
+  if (!claims.empty() && has_trait(asker.request.op, op_table::kListsKeys | op_table::kReadsPartition) &&
+      claims.has_prepared_before(asker.ticket) && !canary("scan_misses_prepared"))
+    return true;
   return (members.blocks(asker.request) && !canary("held_member_is_free")) ||
          is_kept(asker, asker.request.key);
 }
@@ -201,6 +214,26 @@ void KeyLocks::begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> 
   holds_[transaction.key] = {held_until(), std::move(claim), std::move(open)};
 }
 
+// The transaction takes its place in the serial order while it has all its locks. A group that is only read
+// is unlocked soon afterwards, so from then on no read may see the old state of a written group.
+void KeyLocks::grant_hold(const Request& transaction, Bytes lock_name, bool has_writes) {
+  Hold& hold = holds_.at(transaction.key);
+  hold.until = hold.until + extra_lease_of(transaction);
+  hold.claim->holder = std::move(lock_name);
+  hold.claim->blocks_reads = has_writes && !canary("read_passes_written_lock");
+}
+
+void KeyLocks::drop_hold(const Key& key, BytesView name) {
+  const auto at = holds_.find(key);
+  if (at != holds_.end() && at->second.claim->holder == name) holds_.erase(at);
+}
+
+bool KeyLocks::is_locked_by(KeyView key, BytesView transaction_id) const {
+  return claims.any_on(key, [transaction_id](const KeyClaim& claim) {
+    return claim.state() != KeyClaim::State::prepared && claim.holder.starts_with(transaction_id);
+  });
+}
+
 KeyLocks::Hold KeyLocks::end_hold(const Request& transaction) {
   Hold hold = std::move(holds_.extract(transaction.key).mapped());
   hold.claim->set_state(KeyClaim::State::unlisted);
@@ -222,9 +255,19 @@ bool KeyLocks::holds_any_for(const Request& request) const {
 
 bool KeyLocks::is_any_held(const KeyClaim& claim) const {
   if (!holds_any()) return false;
-  const auto is_hold = [](const KeyClaim& other) { return other.state() == KeyClaim::State::held; };
-  if (claim.is_whole()) return claims.any_in_group_of(claim.home(), is_hold);
+  if (claim.is_whole()) return is_held_in_group_of(claim.home());
   return std::ranges::any_of(claim.keys(), [this](const Key& key) { return is_held(key); });
+}
+
+bool KeyLocks::is_held_in_group_of(KeyView key) const {
+  return claims.any_in_group_of(key,
+                                [](const KeyClaim& other) { return other.state() == KeyClaim::State::held; });
+}
+
+bool KeyLocks::is_in_use(KeyView key) const {
+  return claims.any_on(key, [](const KeyClaim& claim) {
+    return claim.state() != KeyClaim::State::waiting && claim.state() != KeyClaim::State::pending;
+  });
 }
 
 bool KeyLocks::passes_hold(const Request& request) const {
@@ -245,6 +288,12 @@ void KeyLocks::keep_until_applied(std::unique_ptr<KeyClaim> claim, const Dot& up
 
 bool KeyLocks::defers_arrival(const crdt::Delta& update) {
   if (claims.empty() && arrivals_.empty()) return false;
+  // A prepared update is complete, so it merges with this update as a concurrent write does.
+  for (const auto& [key, parts] : update.sections())
+    claims.any_on(key, [](const KeyClaim& claim) {
+      claim.has_met_arrival = claim.has_met_arrival || claim.state() == KeyClaim::State::prepared;
+      return false;
+    });
   const bool is_taken = update.any_key([this](const Key& key) {
     return (is_in_transaction(key) && !canary("arrival_enters_busy_key")) || is_held(key);
   });
@@ -269,8 +318,7 @@ bool KeyLocks::defers_arrival(const crdt::Delta& update) {
 }
 
 bool KeyLocks::concerns_arrival(KeyView key) const {
-  return (!claims.empty() && (is_in_transaction(key) || is_held(key))) ||
-         (!arrivals_.empty() && arrivals_.contains(Key(key)));
+  return is_in_use(key) || (!arrivals_.empty() && arrivals_.contains(Key(key)));
 }
 
 void KeyLocks::expire(Instant due, std::vector<Key>& released) {

@@ -5,6 +5,7 @@
 // - a transaction between two of its requests, or an SMOVE (member_holds.h). Such a lock is called a hold. It
 //   may end at any time, and its holder then fails;
 // - a pending update that has read the key;
+// - a prepared update of a transaction across groups (commit_records.h);
 // - an update from another node that had to be deferred;
 // - blocked clients that are being woken;
 // - the requests that are about to join the key's next batch (gatherings.h).
@@ -32,6 +33,9 @@ inline bool asks_for_member(const Request& request) { return takes_hold(step_of(
 inline bool is_woken_pop(const Request& request) {
   return (request.passes_holds && is_batched(request.op)) || arg::IsWoken::of(request);
 }
+
+// Returns how much longer than usual the locks of this request's transaction last.
+Duration extra_lease_of(const Request& transaction);
 
 class KeyLocks {
  public:
@@ -104,6 +108,12 @@ class KeyLocks {
   // instead of staying buffered in `open`, the lock also blocks reads. Requires: the keys are not locked.
   void begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> claim,
                   std::shared_ptr<KeyBatch> open);
+  // Turns the hold that has just begun into the lock of a commit across groups, under the name `lock_name`.
+  void grant_hold(const Request& transaction, Bytes lock_name, bool has_writes);
+  // Ends the hold on the key and drops its draft, if the hold has this name.
+  void drop_hold(const Key& key, BytesView name);
+  // Returns whether this transaction has a lock on the key, or is running under one.
+  bool is_locked_by(KeyView key, BytesView transaction_id) const;
   // Requires: is_holder(transaction).
   Hold end_hold(const Request& transaction);
   // Returns the keys that the transaction has locked together with the request's key, or nullptr.
@@ -114,6 +124,9 @@ class KeyLocks {
   bool holds_any_for(const Request& request) const;
   bool is_held(KeyView key) const { return holds_any() && claims.has(key, KeyClaim::State::held); }
   bool is_any_held(const KeyClaim& claim) const;
+  bool is_held_in_group_of(KeyView key) const;
+  // Returns whether a transaction has buffered or prepared writes that rely on the key's present rows.
+  bool is_in_use(KeyView key) const;
   // Returns whether others may be waiting for a lock on the request's key, and the request does not.
   bool passes_hold(const Request& request) const;
 

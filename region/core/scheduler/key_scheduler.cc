@@ -11,7 +11,6 @@
 #include "region/core/replica/origin.h"
 #include "region/core/scheduler/key_batch.h"
 #include "region/core/scheduler/watch_tokens.h"
-#include "region/core/state/cut_off.h"
 #include "region/request/arguments.h"
 
 namespace atolldb::region {
@@ -38,19 +37,6 @@ constexpr size_t kSlowCommitBytesMin = 20U << 20;
 
 constexpr const char* kKeysKeepExpiring =
     "nothing was done: keys kept expiring while the request was changing them; change fewer keys at a time";
-constexpr const char* kHoldHasEnded =
-    "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
-    "this command has not";
-constexpr const char* kOpenDraftsTooLarge =
-    "the open transactions of this node are too large; try again soon";
-constexpr const char* kDraftWasLost =
-    "the command has lost its hold on one of its keys, and nothing was done to that key; try again";
-
-const char* why_hold_is_lost(const Request& request) {
-  const bool follows_commit =
-      has_flag(request, TransactionFlag::continues) && !stays_open(request) && !request.value.empty();
-  return follows_commit ? kHoldHasEnded : kDraftWasLost;
-}
 
 bool has_several_keys(const KeyWaits::Waiter& waiter) { return waiter.claim && waiter.claim->has_several(); }
 bool has_whole_group(const KeyWaits::Waiter& waiter) { return waiter.claim && waiter.claim->is_whole(); }
@@ -73,18 +59,16 @@ uint64_t steps_of_turn(const NodeState& node, bool is_short) {
 bool wants_further_copies(const Term& term, const Request& request) {
   return arg::HasChecks::of(request) && write_quorum(request) > term.quorum.members().w();
 }
-
-bool takes_only_removals(const Term& term) {
-  return !term.node.store.has_room() || needs_full_disk(term.node, term.quorum.members());
-}
 }  // namespace
 
-KeyScheduler::KeyScheduler(Term& term, ReadPath& reads, WritePath& writes, KeyWaits::Execute execute)
+KeyScheduler::KeyScheduler(Term& term, Committer& committer, ReadPath& reads, WritePath& writes,
+                           KeyWaits::Execute execute)
     : term_(term),
       reads_(reads),
       writes_(writes),
       execute_(std::move(execute)),
       waits_(term.node, term.work, term.partition, term.quorum, term.verdicts, term.replies),
+      records_(term, waits_, committer, writes, reads),
       snapshot_reads_(term.node, term.work, term.partition, term.replies) {}
 
 // -- When batches run
@@ -110,6 +94,7 @@ void KeyScheduler::run_due() {
     run_batch(*key, false);
     waits_.run_released(execute_);
   }
+  waits_.refuse_stalled_tries();
 }
 
 void KeyScheduler::take_turn(const ScriptTurns::Turn& turn) {
@@ -196,26 +181,13 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return waits_.end_turn(key);
   }
   // No request joins a batch that has paused, because the batch's timestamp is too old for later requests.
-  if (!open->expires_ms) add_followers(key, *open, finished, steps_left);
+  if (!open->expires_ms && !arg::HasCommitStep::of(finished.front().waiter.request))
+    add_followers(key, *open, finished, steps_left);
   submit(key, batch, finished);
 }
 
 void KeyScheduler::fail_first(const Key& key, const Error& error) {
   waits_.refuse(waits_.take_first(key), error);
-  waits_.end_turn(key);
-}
-
-// Checks the draft's update as a commit would, and drops it.
-void KeyScheduler::end_dry_run(const Key& key, GroupDraft& draft) {
-  if (std::optional<crdt::Delta> update = draft.take_update(term_.next_dot())) {
-    const auto dropped = term_.work.counted.conflicts_dropped;
-    const Result<Bytes> encoded = writes_.encode(*update);
-    term_.work.counted.conflicts_dropped = dropped;
-    if (!encoded) return fail_first(key, encoded.error());
-    if (takes_only_removals(term_) && !crdt::only_removes(*update))
-      return fail_first(key, {Errc::full, writes_.why_no_room()});
-  }
-  term_.replies.send(waits_.take_first(key).to, Response{});
   waits_.end_turn(key);
 }
 
@@ -345,29 +317,11 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
       waits_.locks().gatherings.note_submitted(written, finished.size() > 1, term_.now());
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.request.op);
-  finish(finished, std::move(update), &batch.draft().grants());
+  if (CommitStep step = commit_step_of(first.request); step.role != CommitRole::alone)
+    submit_with_record(finished.front(), std::move(step), std::move(update), batch.draft().grants());
+  else
+    finish(finished, std::move(update), &batch.draft().grants());
   yields ? waits_.pause(key) : waits_.end_turn(key);
-}
-
-// Gives a request that is about to begin the hold of its transaction, and refuses it at the holds of others.
-Status KeyScheduler::check_holds(KeyWaits::Waiter& first) {
-  const Request& request = first.request;
-  const KeyLocks& locks = waits_.locks();
-  const bool continues = has_flag(request, TransactionFlag::continues), is_holder = locks.is_holder(request);
-  if (continues && !is_holder && canary("lost_draft_commits")) return ok();
-  if (is_holder) waits_.end_hold(first);
-  const bool is_held_by_other = first.claim ? locks.is_any_held(*first.claim) : locks.is_held(request.key);
-  if ((continues && !is_holder) || (is_held_by_other && !is_plain_read(request)))
-    return {Errc::busy, why_hold_is_lost(request)};
-  const bool drops_parts = !continues && first.batch && first.batch->parts > 0;
-  if (!continues) first.batch = nullptr;
-  // A duplicate of the transaction's first request must not replace the draft that later requests built up.
-  if (drops_parts && stays_open(request) && !request.value.empty()) return {Errc::busy, kDraftWasLost};
-  // A delayed request of an earlier attempt may have dropped the buffered writes, or added to them.
-  const bool only_renews = stays_open(request) && request.value.empty() && arg::PartsBefore::of(request) == 0;
-  if (!only_renews && arg::PartsBefore::of(request) != (first.batch ? first.batch->parts : 0))
-    return {Errc::busy, kDraftWasLost};
-  return ok();
 }
 
 // Begins or resumes the request's batch, and sets the replica's time for expiry checks to the batch's time.
@@ -474,7 +428,7 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   const auto is_later = [&](const SeenIn& seen) {
     return crdt::Hlc{seen.stamp}.wall_ms() > batch.draft().stamp().wall_ms();
   };
-  if (takes_only_removals(term_) || std::ranges::any_of(request.seen, is_later) ||
+  if (takes_only_removals() || std::ranges::any_of(request.seen, is_later) ||
       term_.work.out.refused_forwards().overtakes_after_wait(next.to))
     return false;
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
@@ -491,7 +445,8 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
   if (runs_script(kind)) return runs_script(request.op);
   return is_transaction(request.op) && !request.passes_holds && !is_uncommitted(request) &&
-         !term_.work.kept_replies.is_full() && watches_hold(term_, request);
+         !arg::HasCommitStep::of(request) && !term_.work.kept_replies.is_full() &&
+         watches_hold(term_, request);
 }
 
 void KeyScheduler::pause(const Key& key, KeyWaits::Waiter& first) {
@@ -500,27 +455,6 @@ void KeyScheduler::pause(const Key& key, KeyWaits::Waiter& first) {
   waits_.claim_of(first).set_state(KeyClaim::State::running);
   term_.work.large_updates.note(term_.now(), open.batch.draft().rows_changed());
   waits_.pause(key);
-}
-
-// Ends one request of a transaction, and keeps its writes buffered. The request fails if a full disk would
-// refuse them, so that a transaction does not remove a member from one key and then fail to add it here.
-void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open) {
-  const Request& request = part.waiter.request;
-  GroupDraft& draft = open->batch.draft();
-  // Only the first commands need a read quorum. Afterwards, the transaction's lock keeps the key unchanged.
-  // Later commands on several keys may have taken a further key.
-  const bool needs_confirming = (open->parts == 0 || has_several_keys(part.waiter)) && !request.value.empty();
-  if (!open->add_part(request)) return waits_.refuse(part.waiter, {Errc::busy, kOpenDraftsTooLarge});
-  if (takes_only_removals(term_) && !draft.only_removes())
-    return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
-  open->note_expiry(part.waiter);
-  waits_.begin_hold(part.waiter, stays_open(request) ? open : nullptr);
-  term_.partition.data().note_passed(draft.passed());
-  if (!needs_confirming && !term_.is_damaged()) {
-    term_.work.kept_replies.keep_rest(request, part.response, term_.work.prng, term_.now());
-    return term_.replies.send(part.waiter.to, std::move(part.response));
-  }
-  finish({&part, 1}, std::nullopt);
 }
 
 // Hands a batch's update to the Committer, and answers its requests. A request that has only read waits for

@@ -20,19 +20,30 @@
 #include <vector>
 
 #include "region/core/commit/write_path.h"
+#include "region/core/scheduler/commit_records.h"
 #include "region/core/scheduler/key_waits.h"
 #include "region/core/scheduler/snapshot_reads.h"
 
 namespace atolldb::region {
 
+inline constexpr const char* kOpenDraftsTooLarge =
+    "the open transactions of this node are too large; try again soon";
+inline constexpr const char* kDraftWasLost =
+    "the command has lost its hold on one of its keys, and nothing was done to that key; try again";
+
 class KeyScheduler {
  public:
   // `execute` is called for each plain request whose wait has ended.
-  KeyScheduler(Term& term, ReadPath& reads, WritePath& writes, KeyWaits::Execute execute);
+  KeyScheduler(Term& term, Committer& committer, ReadPath& reads, WritePath& writes,
+               KeyWaits::Execute execute);
 
   KeyWaits& waits() { return waits_; }
   const KeyWaits& waits() const { return waits_; }
-  bool is_idle() const { return waits_.empty() && !waits_.locks().holds_any() && snapshot_reads_.empty(); }
+  CommitRecords& records() { return records_; }
+  const CommitRecords& records() const { return records_; }
+  bool is_idle() const {
+    return waits_.empty() && !waits_.locks().holds_any() && snapshot_reads_.empty() && records_.empty();
+  }
 
   // Returns false for a plain request that need not wait. Any other request is queued, run or refused here.
   bool take(const Request& request, const ReplyTo& to, Instant deadline);
@@ -65,6 +76,7 @@ class KeyScheduler {
   static void resume_removal(KeyWaits::Waiter& first, bool is_key_unchanged);
   void submit_portions(const Key& key, KeyWaits::Waiter& first);
   static void follow_portions(const KeyWaits::Waiter& waiter, crdt::Delta& update);
+  static const char* why_hold_is_lost(const Request& request);
   Status check_holds(KeyWaits::Waiter& first);
   Status begin_or_resume(KeyWaits::Waiter& first);
   bool has_read_uncommitted(const KeyWaits::Waiter& waiter) const;
@@ -77,6 +89,10 @@ class KeyScheduler {
   bool may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next, KeyBatch& open,
                   bool mixes) const;
   void pause(const Key& key, KeyWaits::Waiter& first);
+  bool takes_only_removals() const;
+  void grant_lock(Finished& part, const KeyBatch& open);
+  void submit_with_record(Finished& last, CommitStep&& step, std::optional<crdt::Delta>&& update,
+                          GrantList& grants);
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
   void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants = nullptr);
   void forget_committed_parts();
@@ -87,6 +103,7 @@ class KeyScheduler {
   WritePath& writes_;
   const KeyWaits::Execute execute_;
   KeyWaits waits_;
+  CommitRecords records_;
   SnapshotReads snapshot_reads_;
   // The last part of a split transaction unlocks its key, but reaches the rows only when it is committed. No
   // snapshot of the key may begin until then, so the dots of such parts are kept here.

@@ -139,6 +139,7 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
     return false;
   }
   if (!admit(request, to)) return true;
+  if (arg::TriesLock::of(request) && !canary("tried_lock_waits")) tried_.insert(request.key);
   Queue& queue = waiting_[request.key];
   const auto place =
       locks_.passes_hold(request) || locks_.members.is_holder(request)

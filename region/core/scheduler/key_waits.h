@@ -140,6 +140,10 @@ class KeyWaits {
   void begin_hold(Waiter& transaction, std::shared_ptr<KeyBatch> open);
   // Hands the locked keys and the open batch, if any, to the holder's next request.
   void end_hold(Waiter& transaction);
+  // Refuses the requests that only try a lock, and that might otherwise wait for another transaction's lock.
+  void refuse_stalled_tries() {
+    if (!tried_.empty()) refuse_tries_behind_holds();
+  }
   // Counts the requests that wait for the key, if one of them has stopped at the items of its woken clients.
   size_t count_behind_woken(const Key& key) const;
   // Returns whether the key is between two parts of a split transaction, where no read may see it.
@@ -208,6 +212,7 @@ class KeyWaits {
   bool lacks_room(const Request& request, uint64_t ticket) const;
   void line_up_for_room(const Waiter& first);
   void grant_room(const Execute& execute, size_t& items);
+  void refuse_tries_behind_holds();
   void return_queues(bool (*is_selected)(const Waiter& first));
   bool must_wait(Waiter& first, bool joins = false);
   void begin_gathering(KeyView key);
@@ -246,6 +251,7 @@ class KeyWaits {
   std::set<Key> held_back_;    // keys whose first request waits for replicas, a lock or a merge
   std::set<Key> in_turn_;      // keys that are scheduled to run, in ScriptTurns or in due_
   std::vector<Key> due_;
+  std::set<Key> tried_;  // The queues of these keys may have requests with arg::TriesLock.
   // The first requests of these keys wait for room among the pending writes, in the order of rank_for_room().
   std::set<std::pair<uint64_t, Key>> room_line_;
   std::optional<Key> room_kept_for_;  // This key has left the line, and its turn has yet to begin.

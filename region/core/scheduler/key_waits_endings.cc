@@ -41,6 +41,26 @@ void KeyWaits::shorten_deadlines() {
         waiter.deadline = shortened(waiter.deadline, node_.now.monotonic);
 }
 
+// Whatever such a request waits for may itself be waiting for a lock, but only for a lock in the same group.
+void KeyWaits::refuse_tries_behind_holds() {
+  const auto tries = [](const Waiter& waiter) { return arg::TriesLock::of(waiter.request); };
+  std::erase_if(tried_, [&](const Key& key) {
+    const auto at = waiting_.find(key);
+    if (at == waiting_.end() || std::ranges::none_of(at->second, tries)) return true;
+    if (!locks_.holds_any() || !locks_.is_held_in_group_of(key)) return false;
+    const Waiter* const running = in_turn_.contains(key) ? &at->second.front() : nullptr;
+    const auto refused = std::erase_if(at->second, [&](const Waiter& waiter) {
+      if (!tries(waiter) || waiter.batch || &waiter == running) return false;
+      forget(waiter);
+      refuse(waiter, {Errc::busy, "another transaction has locked keys of this group"});
+      return true;
+    });
+    if (refused > 0) released_.push_back(key);
+    if (at->second.empty()) waiting_.erase(at);
+    return false;
+  });
+}
+
 void KeyWaits::interrupt_long_scripts() {
   return_queues([](const Waiter& first) { return first.is_long_running; });
 }

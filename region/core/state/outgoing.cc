@@ -194,6 +194,7 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
     const size_t bytes = bytes_of_values(response);
     if (to.load.kind != LoadTicket::Kind::none || bytes >= LargeAnswers::kLargeBytes)
       give_room_back(to, response, bytes);
+    if (to.is_of_settler) return for_settler_.push_back(std::move(response));
     reply_bytes_ += bytes;
     replies_.emplace_back(to.client, std::move(response));
     return;

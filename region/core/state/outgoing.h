@@ -109,6 +109,9 @@ class Outgoing {
   bool any_for_router() const { return !for_router_.empty(); }
   ForRouter take_for_router() { return std::exchange(for_router_, {}); }
 
+  bool any_for_settler() const { return !for_settler_.empty(); }
+  std::vector<Response> take_for_settler() { return std::exchange(for_settler_, {}); }
+
   // Tracks a request with a ReplyTo::line until its reply. Returns whether it is its line's only request.
   bool note_begun(const ReplyTo& to) { return ++lines_[to.line].unanswered == 1; }
   // Records that the write may have taken effect. reply() does so, too.
@@ -196,6 +199,7 @@ class Outgoing {
   WriteWindows* writes_ = nullptr;
   Answered answered_;
   ForRouter for_router_;
+  std::vector<Response> for_settler_;
   NumberMap<Line> lines_;
   Bytes encoded_;  // Forwarded requests and their replies reuse this buffer.
 };

@@ -43,6 +43,7 @@ struct ReplyTo {
   bool unsure = false;
   bool weak = false;            // The request is a write that does not need a quorum (routing/ways.h).
   bool reports_answer = false;  // Later requests of its connection may wait for the answer (key_order.h).
+  bool is_of_settler = false;   // The response goes to this node's Settler, and to no client.
   // With token != 0, it was forwarded:
   NodeNumber via{};
   uint64_t token = 0;

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "crdt/base/prng.h"
 #include "crdt/causality/hlc.h"
@@ -36,6 +37,14 @@ namespace atolldb::region {
 class GrantObserver;
 struct KeyBatch;
 class KeyObserver;
+
+// The record of a transaction across groups, as its coordinator describes it to the Settler (rule 108).
+struct Settlement {
+  Key key;                 // This is the key of the record.
+  Key home;                // Requests to the record's group have this key.
+  std::vector<Key> peers;  // These are the prepared groups of a decision, or else the deciding group.
+  bool is_decision = false;
+};
 
 struct Work {
   explicit Work(uint64_t seed) : prng(seed) { out.report_to(answers, writes); }
@@ -108,7 +117,8 @@ struct Work {
   KeyObserver* key_observer = nullptr;  // This is set only while clients want keyspace events or prefixes.
   GrantObserver* grant_observer = nullptr;  // This is set only in a cluster of several regions.
   KeptReplies kept_replies;
-  LargeUpdates large_updates;  // the large updates that this node holds
+  std::vector<std::shared_ptr<const Settlement>> settlements;  // The Settler takes these after each event.
+  LargeUpdates large_updates;                                  // the large updates that this node holds
   HugeUpdate huge_update;
   RecentDeltas recent_deltas;
   RecentUses recent_uses;

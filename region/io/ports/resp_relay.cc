@@ -24,11 +24,11 @@ bool would_block(const resp::Command& command, const std::vector<BytesView>& wor
 const char* remedy_without_connection(const resp::Command& command, const std::vector<BytesView>& words) {
   using resp::Command;
   if (command.is_in("transactions")) return "send a script with EVAL, which is atomic too";
-  if (command.has(Command::kSelects)) return "name the database in the request's options";
+  if (command.control == resp::Control::select) return "name the database in the request's options";
   if (command.has(Command::kAuthenticates)) return "send the request with a user's password or key";
   if ((command.flags & resp::Command::kOnCopies) != 0)
     return "name the regions or the quorum in the write's options";
-  if (command.has(Command::kOnToken)) return "send the request in a session";
+  if (command.control == resp::Control::token) return "send the request in a session";
   if (would_block(command, words))
     return "use a form that does not wait, such as LPOP, or XREAD without BLOCK";
   if (command.has(Command::kOnConnection | Command::kSubscribes) && !command.has(Command::kAnywhere, words))

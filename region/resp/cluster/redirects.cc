@@ -110,7 +110,7 @@ std::optional<std::string> Redirects::turn_away(const Command& command, const st
 std::optional<std::string> Redirects::turn_away_keyless(const Command& command,
                                                         const std::vector<BytesView>& words,
                                                         const Session& session) {
-  if (command.has(Command::kSelects) && parse_number(words[1]).value_or(0) != 0)
+  if (command.control == Control::select && parse_number(words[1]).value_or(0) != 0)
     return "ERR SELECT is not allowed in cluster mode";
   // The wait would confirm a write that the client has yet to repeat.
   if ((command.flags & Command::kOnCopies) != 0 && command_at_ < closed_until_byte_)

@@ -41,10 +41,12 @@ bool gives_up(Conversation& c) {
   return c.blocking.gave_up;
 }
 
-bool has_found_nothing(const Response& tried) {
-  if (tried.values.empty()) return false;
-  const BytesView reply = tried.values.back();
+bool is_null_reply(BytesView reply) {
   return reply.starts_with('_') || reply.starts_with("$-1") || reply.starts_with("*-1");
+}
+
+bool has_found_nothing(const Response& tried) {
+  return !tried.values.empty() && is_null_reply(tried.values.back());
 }
 
 }  // namespace atolldb::resp

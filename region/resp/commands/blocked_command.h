@@ -34,6 +34,7 @@ class BlockedCommand {
 // Replies and returns true if the connection is closed or closing. A command that cannot wait is executed
 // nevertheless, like any other command that the client has sent.
 bool gives_up(Conversation& c);
+bool is_null_reply(BytesView reply);
 // Returns whether the command has run at the coordinator of its keys, and has replied with null.
 bool has_found_nothing(const Response& tried);
 

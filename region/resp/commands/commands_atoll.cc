@@ -145,8 +145,11 @@ constexpr Command kAtollCommands[] = {
      "Overwrites the siblings that a context identifies: key value context [field].", set_over},
     {"atoll.siblings", -2, kReadOnly, one_key(kReads), "atoll",
      "Returns all concurrently written values: key [field].", siblings},
-    {"atoll.token", -1, kOnToken | kRepeatable, kKeyless, "atoll",
-     "Returns this connection's session token, or continues from a token: [token] [WAIT|STALE|FAIL].", token},
+    controlling(
+        Control::token,
+        {"atoll.token", -1, kRepeatable, kKeyless, "atoll",
+         "Returns this connection's session token, or continues from a token: [token] [WAIT|STALE|FAIL].",
+         token}),
 };
 
 }  // namespace

@@ -12,6 +12,7 @@
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/one_group.h"
+#include "region/resp/transactions/execution.h"
 
 namespace atolldb::resp {
 namespace {
@@ -157,7 +158,7 @@ bool moves_to_other_list(const Conversation& c, const PopCommand& command) {
   return command.pop.op == Op::lmove && c.words[1] != c.words[2];
 }
 
-// This runs at the coordinator. It pushes before it pops, so an item that cannot be pushed stays in place.
+// This runs on drafts. It pushes before it pops, so an item that cannot be pushed stays in place.
 Routine move_between_lists(Conversation& c, bool from_right, bool to_right) {
   Request look = request_of(Op::lindex, c.words[1]);
   look.args.emplace_back(from_right ? "-1" : "0");
@@ -249,10 +250,37 @@ Routine bzpopmax(Conversation& c, const Node& node) {
   return pop_or_wait(c, node, pop_of_one(c.words, "max", true));
 }
 
+// Each try is a transaction on both lists. An empty source needs none, so idle workers lock nothing.
+Routine move_across_groups_or_wait(Conversation& c, const Node& node, int64_t timeout_ms) {
+  if (gives_up(c)) co_return;
+  const Response length = co_await c.ask(request_of(Op::llen, c.words[1]));
+  if (c.failed(length)) co_return;
+  std::optional<BlockedCommand> blocked;
+  for (bool has_items = length.number > 0;; has_items = true) {
+    if (has_items) {
+      if (gives_up(c)) co_return;
+      Output reply;
+      c.awaits_turn = true;
+      const auto woken_for = blocked ? std::optional(KeyView(c.words[1], c.database)) : std::nullopt;
+      for (Routine move = Execution::run_within(c, node, woken_for, reply); move.proceed();)
+        co_await std::suspend_always();
+      if (!is_null_reply(reply.front())) co_return c.output.append(std::move(reply));
+    }
+    if (!blocked) blocked.emplace(c, node, region::Wait::For::list, std::vector{c.words[1]}, timeout_ms);
+    if (blocked->has_timed_out()) co_return c.reply.null_array();
+    const Response ended = co_await c.ask(blocked->begin_wait());
+    if (!blocked->end_wait(ended)) co_return;
+  }
+}
+
 Routine move_or_wait(Conversation& c, const Node& node, PopCommand&& command) {
-  if (command.fault != nullptr || c.blocking.connection != 0 || !moves_to_other_list(c, command))
+  const bool may_wait = c.blocking.connection != 0;
+  if (command.fault == nullptr && may_wait &&
+      !node.placement.are_in_one_group({c.words[1], c.database}, {c.words[2], c.database}))
+    return move_across_groups_or_wait(c, node, command.timeout_ms);
+  if (command.fault != nullptr || may_wait || !moves_to_other_list(c, command))
     return pop_or_wait(c, node, std::move(command));
-  if (!c.is_in_group) return run_at_coordinator(c, node);
+  if (!c.is_in_group && !c.is_buffered) return run_at_coordinator(c, node);
   return move_between_lists(c, region::arg::FromRight::of(command.pop),
                             region::arg::ToRight::of(command.pop));
 }

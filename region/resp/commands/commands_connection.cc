@@ -142,16 +142,17 @@ constexpr Command kConnectionCommands[] = {
     {"auth", -2, kFlags | kAnybody | kAuthenticates, kKeyless, "connection",
      "Authenticates the connection with a password.", auth},
     {"echo", 2, kFlags | kAnywhere | kRepeatable, kKeyless, "connection", "Returns its argument.", echo},
-    {"hello", -1, kFlags | kAnybody | kAuthenticates | kSetsProtocol, kKeyless, "connection",
-     "Chooses the version of the protocol.", hello},
+    controlling(Control::hello, {"hello", -1, kFlags | kAnybody | kAuthenticates, kKeyless, "connection",
+                                 "Chooses the version of the protocol.", hello}),
     {"ping", -1, kFlags | kAnywhere | kWhileSubscribed | kRepeatable, kKeyless, "connection", "Answers PONG.",
      ping},
     {"quit", -1, kFlags | kAtOnce | kAnybody | kOnConnection | kWhileSubscribed, kKeyless, "connection",
      "Closes the connection.", quit},
-    {"reset", 1, kFlags | kAtOnce | kAnybody | kSetsQuorum | kResets | kOnConnection | kWhileSubscribed,
-     kKeyless, "connection", "Puts the connection into the state of a new one.", reset},
-    {"select", 2, kFlags | kSelects, kKeyless, "connection", "Switches to another database, 0 to 15.",
-     select},
+    controlling(Control::reset,
+                {"reset", 1, kFlags | kAtOnce | kAnybody | kSetsQuorum | kOnConnection | kWhileSubscribed,
+                 kKeyless, "connection", "Puts the connection into the state of a new one.", reset}),
+    controlling(Control::select, {"select", 2, kFlags, kKeyless, "connection",
+                                  "Switches to another database, 0 to 15.", select}),
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
 // RENAME, RENAMENX, COPY and MOVE. They read and write with ordinary requests, and always run on drafts of
-// their keys: at the coordinator within a group, and under holds across groups (held_keys.h).
+// their keys: at the coordinator within a group, and under locks across groups (locked_groups.h).
 
 #include <algorithm>
 

@@ -8,7 +8,6 @@
 #include "region/request/request_zset.h"
 #include "region/resp/commands/combination.h"
 #include "region/resp/commands/result_store.h"
-#include "region/resp/commands/set_move.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/scan.h"
 
@@ -174,6 +173,40 @@ Routine srandmember(Conversation& c, const Node&) {
 }
 
 Routine sscan(Conversation& c, const Node&) { return scan_items(c, Op::smembers); }
+
+Request request_on_moved_member(const Conversation& c, Op op, BytesView key) {
+  Request request = request_of(op, key);
+  request.args.push_back(c.words[3]);
+  return request;
+}
+
+// The command normally runs as a transaction. Beside nodes of version 0.4 it cannot, so it adds the member to
+// the destination before it removes the member from the source.
+Routine smove(Conversation& c, const Node&) {
+  std::vector<Request> looks;
+  looks.push_back(request_of(Op::type, c.words[1]));
+  looks.push_back(request_of(Op::type, c.words[2]));
+  looks.push_back(request_on_moved_member(c, Op::sismember, c.words[1]));
+  std::vector<Response> types = co_await c.ask_all(std::move(looks));
+  const Response contained = std::move(types.back());
+  types.pop_back();
+  if (c.any_failed(types)) co_return;
+  if (!types[0].found) co_return c.reply.integer(0);
+  if (std::ranges::any_of(types, [](const Response& type) { return type.found && type.value != "set"; }))
+    co_return c.reply.error(
+        Failure(ErrorCode::wrong_type, "Operation against a key holding the wrong kind of value"));
+  if (c.failed(contained)) co_return;
+  if (!contained.found || c.words[1] == c.words[2]) co_return c.reply.integer(contained.found ? 1 : 0);
+  const Response added = co_await c.ask(request_on_moved_member(c, Op::sadd, c.words[2]));
+  if (c.failed(added)) co_return;
+  Response removed = co_await c.ask(request_on_moved_member(c, Op::srem, c.words[1]));
+  if (removed.outcome == region::Outcome::done) co_return c.reply.integer(1);
+  if (!c.is_in_group && !c.is_buffered) {
+    removed.outcome = region::Outcome::unknown;
+    removed.message = "the member was added to the other set, and then: " + removed.message;
+  }
+  c.failed(removed);
+}
 
 constexpr Command kSetCommands[] = {
     {"sadd", -3, kFastWrite | kEnqueues | kRepeatable | kOfCelery | kSplitsItems, one_key(kAdds), "set",

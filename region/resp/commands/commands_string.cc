@@ -214,7 +214,7 @@ Routine msetnx(Conversation& c, const Node&) {
 
 constexpr KeySpecs kKeysOfMsetex = counted_keys(kReplaces, 1, 2);
 
-// A condition on several keys can be atomic only within one group.
+// A condition on several keys needs a transaction.
 uint64_t flags_of_msetex(std::span<const BytesView> words) {
   const auto options = words.subspan(find_keys(kKeysOfMsetex.front(), words).end);
   return has_option(options, "nx") || has_option(options, "xx") ? kOneGroup : kNoFlags;
@@ -245,7 +245,7 @@ Routine msetex(Conversation& c, const Node&) {
   if (const auto fault = read_msetex(c, sets)) co_return c.reply.error(*fault);
   const Condition condition = sets.front().condition;
   if (condition != Condition::none && sets.size() > 1) {
-    if (!c.is_in_group)
+    if (!c.is_in_group && !c.is_buffered)
       co_return c.reply.error(
           Failure(ErrorCode::too_large,
                   region::with_key_named(

@@ -20,7 +20,7 @@ constexpr Duration kSlowedAtLeast = Duration::millis(1);
 // Returns whether the command replies even after CLIENT REPLY OFF or SKIP.
 bool is_always_answered(const Command* command, const std::vector<BytesView>& words, const Session& session) {
   if (command == nullptr || !takes(command->arity, words.size())) return false;
-  if (command->has(Command::kResets)) return true;
+  if (command->control == Control::reset) return true;
   const bool turns_on = command->has(Command::kMutes, words) && words.size() == 3 && equals(words[2], "on");
   return !session.queued && (turns_on || command->has(Command::kSubscribes));
 }
@@ -39,7 +39,7 @@ bool follows_pipelined_exec(const Command& command, const std::vector<BytesView>
                             const Pipeline& pipeline, const Node& node) {
   const std::optional<KeyView> key =
       key_of_sole_group(command, words, pipeline.session().database, node.placement);
-  return key ? node.placement.group_of(*key) != pipeline.exec_group() : !command.has(Command::kBegins);
+  return key ? node.placement.group_of(*key) != pipeline.exec_group() : command.control != Control::multi;
 }
 
 std::optional<Failure> why_not_with_messages(const Command& command, const Session& session,
@@ -71,14 +71,15 @@ bool Admission::follows_all(const Command* command, const std::vector<BytesView>
   const Session& session = pipeline.session();
   if (pipeline.replies().is_muted && is_always_answered(command, words, session)) return true;
   if (session.queued)
-    return command != nullptr && command->has(Command::kExecutes) &&
+    return command != nullptr && command->control == Control::exec &&
            (!pipeline.exec_group() ||
             group_of_pipelined_exec(session, node_) != KeyView(*pipeline.exec_group()));
   if (command == nullptr || !takes(command->arity, words.size())) return false;
   if (command->has(Command::kSetsQuorum) || follows_for_messages(*command, pipeline)) return true;
   if (pipeline.exec_group() && follows_pipelined_exec(*command, words, pipeline, node_)) return true;
   if (joins_pipeline(*command, words, session, node_)) return false;
-  if (pipeline.may_hold_requests() && command->has(Command::kBlocks | Command::kResets)) return true;
+  if (pipeline.may_hold_requests() && (command->has(Command::kBlocks) || command->control == Control::reset))
+    return true;
   if (command->routine == nullptr) return false;
   return looks_at_all_keys(*command) || pipeline.escapes_order(*command, words) ||
          (command->entry != EntryKind::none && !command->has(Command::kOneStep));

@@ -50,7 +50,7 @@ bool survives_reconnect(const Session& session) {
 void HangUp::note_command(const Command& command, const std::vector<BytesView>& words,
                           const Session& session) {
   ++pipeline_commands_;
-  const bool executes = session.queued && command.has(Command::kExecutes);
+  const bool executes = session.queued && command.control == Control::exec;
   const bool pops = (command.flags & (Command::kBlocks | Command::kOneGroup)) == Command::kBlocks &&
                     BytesView(command.group) != "stream";
   is_safe_ = (executes ? is_harmless_to_repeat(*session.queued)

@@ -26,6 +26,15 @@ bool is_conditional_zadd(const Command& command, const std::vector<BytesView>& w
   return equals(option, "nx") || equals(option, "xx") || equals(option, "gt") || equals(option, "lt");
 }
 
+// A pop from the first of several keys changes only one key, and a move that may block commits by itself.
+bool moves_or_stores_across_groups(const Command& command, const std::vector<BytesView>& words,
+                                   const Session& session, const Node& node) {
+  return command.has(Command::kWrite) && combines_keys(command) && !command.has(Command::kPops) &&
+         (!command.has(Command::kBlocks) || (command.has(Command::kOneGroup) && session.id == 0)) &&
+         !keys_of(command, words).empty() &&
+         !key_of_sole_group(command, words, session.database, node.placement);
+}
+
 bool stores_into_source(const Command& command, const std::vector<BytesView>& words) {
   if (writes_key_at(command, 0) == writes_key_at(command, 1)) return false;
   const std::vector<BytesView> keys = keys_of(command, words);
@@ -49,7 +58,8 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
   }
   const bool is_lone = command.has(Command::kIsolated) || comes_in_portions(command, words.size()) ||
                        is_large_zadd(command, words) || stores_into_source(command, words) ||
-                       repeats_its_key(command, words);
+                       repeats_its_key(command, words) ||
+                       moves_or_stores_across_groups(command, words, session, node);
   return is_lone ? Isolation::lone_command : Isolation::none;
 }
 

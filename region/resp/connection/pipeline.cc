@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "region/request/refusals.h"
-#include "region/request/request_move.h"
 #include "region/resp/connection/lone_command.h"
 #include "region/resp/connection/pipelined_exec.h"
 #include "region/resp/dispatch/channels.h"
@@ -265,7 +264,8 @@ void Pipeline::take_asked(uint32_t slot, std::vector<Asked>& asked) {
   Conversation& conversation = *run.conversation();
   region::Allowance* limits = session_.seat.limits();
   const Command& command = all_commands()[slots_[slot - first_slot_].command];
-  const bool is_ordered = !execution_ && !looks_at_all_keys(command) && !split_.contains(slot);
+  const bool is_ordered =
+      !execution_ && !conversation.renewals && !looks_at_all_keys(command) && !split_.contains(slot);
   std::vector<Conversation::Asked> all = run.next_requests();
   for (Conversation::Asked& one : all) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
@@ -290,8 +290,7 @@ void Pipeline::prepare(Request& request) const {
   request.deadline_ms = std::max(request.deadline_ms, region::default_deadline_ms(request));
   if (session_.timeout_ms != 0) {
     request.deadline_ms = session_.timeout_ms;
-    // Coordinators recognize the steps of an SMOVE only in patient requests.
-    if (region::move_step_of(request) == region::MoveStep::none) request.token = region::kTimedMark;
+    request.token = region::kTimedMark;
   }
   request.session = request.by_user = true;
   request.on_behind = session_.on_behind;
@@ -429,7 +428,7 @@ void Pipeline::reply_error(const Failure& error) {
 
 bool Pipeline::refuse_after_failure(const Command& command) {
   const auto is_refused = [this](const QueuedCommand& queued) { return failed_.refuses(*queued.command); };
-  const bool executes = session_.queued && command.has(Command::kExecutes);
+  const bool executes = session_.queued && command.control == Control::exec;
   if (executes ? std::ranges::none_of(session_.queued->commands(), is_refused)
                : session_.is_bulk || !failed_.refuses(command))
     return false;
@@ -463,18 +462,16 @@ bool Pipeline::tick(Instant now, std::vector<Asked>& asked) {
   return true;
 }
 
-// Renews the locks of a running SMOVE or transaction. The renewals use the pipeline slot number of a command
-// that has finished, so answer() drops their responses.
+// Renews the locks of a running transaction. The renewals use the pipeline slot number of a command that has
+// finished, so answer() drops their responses.
 void Pipeline::renew_holds(std::vector<Asked>& asked) {
-  const auto send = [&](Request renewal, bool names_database) {
-    if (!names_database) renewal.key.move_to(session_.database);
+  const Conversation* latest = slots_.empty() ? nullptr : slots_.back().run.conversation();
+  if (latest == nullptr || !latest->renewals) return;
+  for (Request& renewal : latest->renewals()) {
     prepare(renewal);
     renewal.needs_quorum = true;
     asked.emplace_back(first_slot_ - 1, 0, std::move(renewal), region::kNodeItself);
-  };
-  if (barrier_ != nullptr && barrier_->renewal) send(*barrier_->renewal, false);
-  if (execution_)
-    for (Request& renewal : execution_->renewals()) send(std::move(renewal), true);
+  }
 }
 
 void Pipeline::begin_execution(const Command& exec, std::vector<Asked>& asked) {
@@ -483,7 +480,7 @@ void Pipeline::begin_execution(const Command& exec, std::vector<Asked>& asked) {
   if (!group) {
     ensure(slots_.empty(), "a transaction begins when all before it is answered");
     timer_.begin_transaction(exec, {}, session_);
-    execution_ = std::make_unique<Execution>(session_, node_, random_);
+    execution_ = std::make_unique<Execution>(session_, node_);
     return;
   }
   Key name(*group);
@@ -495,16 +492,16 @@ void Pipeline::begin_execution(const Command& exec, std::vector<Asked>& asked) {
 }
 
 // Writes the known part of the reply, and begins the steps that are ready. A client that does not read stalls
-// both until its connection is closed. Steps still run while keys are locked, so that the locks end.
+// both until its connection is closed. A step that has locked keys runs to its end regardless.
 void Pipeline::run_transaction(std::vector<Asked>& asked) {
-  while (is_in_transaction() && (!is_unread() || (execution_ && execution_->holds_keys()))) {
+  while (is_in_transaction() && !is_unread()) {
     if (!execution_) {
       if (!slots_.empty() || !lone_->is_due()) return;
       if (refuse_after_failure(*lone_->lone_command())) return end_transaction();
       execution_ = std::move(lone_);
     }
     Output reply;
-    if (!is_unread() && execution_->write_next(reply)) {
+    if (execution_->write_next(reply)) {
       if (!has_hung_up_ && !replies_.is_muted) replies_.append_part(std::move(reply));
     } else if (execution_->is_written()) {
       end_execution();
@@ -537,7 +534,7 @@ void Pipeline::end_execution() {
   const Command* lone = ended->lone_command();
   if (lone == nullptr && ended->is_aborted()) note_aborted_flushes(node_, session_, ended->transaction());
   if (lone != nullptr && !has_hung_up_ && ended->has_failed_without_effect()) {
-    lone_ = ended->next_attempt(session_, random_);
+    lone_ = ended->next_attempt(session_);
     if (lone_) return;
     node_.statistics->go_on(lone->number);
     writer(replies_.next(), session_.protocol)

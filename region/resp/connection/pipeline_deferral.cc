@@ -1,7 +1,6 @@
 // The part of Pipeline that tells an overloaded node what it may do with a request (rule 77).
 
 #include "region/resp/connection/pipeline.h"
-#include "region/resp/transactions/execution.h"
 
 namespace atolldb::resp {
 
@@ -9,10 +8,10 @@ namespace atolldb::resp {
 region::Deferral Pipeline::deferral_of(uint32_t slot, uint32_t number) const {
   using region::Deferral;
   const uint32_t index = slot - first_slot_;
-  if (index >= slots_.size() || (barrier_ != nullptr && barrier_->renewal)) return Deferral::none;
-  if (execution_) return slots_.size() > 1 || execution_->holds_keys() ? Deferral::none : Deferral::wait;
-  if (all_commands()[slots_[index].command].has(Command::kBlocks)) return Deferral::none;
+  if (index >= slots_.size()) return Deferral::none;
   const Conversation* conversation = slots_[index].run.conversation();
+  if (execution_) return conversation != nullptr && conversation->renewals ? Deferral::none : Deferral::wait;
+  if (all_commands()[slots_[index].command].has(Command::kBlocks)) return Deferral::none;
   if (order_.is_bundle(number) || (conversation != nullptr && !conversation->is_at_first_request()))
     return Deferral::wait;
   return session_.timeout_ms != 0 ? Deferral::timed : Deferral::refusable;

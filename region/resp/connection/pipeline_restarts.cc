@@ -17,7 +17,7 @@ bool Pipeline::try_make_lone(const Command& command, const std::vector<BytesView
     return false;
   auto transaction = std::make_shared<Transaction>(*node_.room);
   if (!transaction->queue(command, words).has_value()) {
-    lone_ = std::make_unique<Execution>(std::move(transaction), session_, node_, random_);
+    lone_ = std::make_unique<Execution>(std::move(transaction), session_, node_);
     timer_.begin_transaction(command, words, session_);
   } else {
     if (command.has(Command::kWrite)) note_refused_write(command, Errc::busy);

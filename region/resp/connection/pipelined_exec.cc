@@ -26,8 +26,7 @@ Routine run_in_pipeline(Conversation& c, std::unique_ptr<Execution> execution) {
     if (execution->write_next(c.output)) continue;
     execution->begin_step(true);
     // The step asks through this conversation, and the answer resumes this coroutine in the step's place.
-    Routine step = execution->routine(c);
-    for (step.resume(); !step.done(); step.resume()) {
+    for (Routine step = execution->routine(c); step.proceed();) {
       c.awaits_turn = std::exchange(has_asked, true);
       co_await std::suspend_always();
     }
@@ -68,7 +67,7 @@ Routine begin_pipelined_exec(Conversation& c, Session& session, const Node& node
     c.writes = c.writes || queued.command->has(Command::kWrite);
     if (queued.command->entry != EntryKind::none) c.entry = EntryKind::script;
   }
-  return run_in_pipeline(c, std::make_unique<Execution>(session, node, c.random));
+  return run_in_pipeline(c, std::make_unique<Execution>(session, node));
 }
 
 }  // namespace atolldb::resp

@@ -161,7 +161,7 @@ std::optional<Failure> unfit_key(const Command& command, const std::vector<Bytes
   if (command.has(Command::kFormat15) && node != nullptr && !node->has_format_15())
     return needs_upgrade(command);
   if (command.has(Command::kIsolated)) return fault_of_isolated(command, words, database, node);
-  if (command.has(Command::kOneGroup, words) && node != nullptr) {
+  if (command.has(Command::kOneGroup, words) && node != nullptr && !node->commits_across_groups()) {
     const std::vector<BytesView> keys = keys_of(command, words);
     for (size_t i = 1; i < keys.size(); ++i)
       if (!node->placement.are_in_one_group({keys[0], database}, {keys[i], database}))

@@ -55,6 +55,9 @@ struct Subcommand {
 };
 inline constexpr std::span<const Subcommand> kNoSubcommands;
 
+// Names the few commands that other code has to recognize one by one.
+enum class Control : uint8_t { none, multi, exec, select, hello, reset, token };
+
 struct Command {
   enum Flag : uint64_t {
     // COMMAND INFO and the access rules use these flags.
@@ -85,7 +88,7 @@ struct Command {
     kWhileSubscribed = 1ULL << 22,  // is allowed to a RESP2 subscriber
 
     // These flags say which keys or channels the command uses.
-    kOneGroup = 1ULL << 23,       // its keys have to be in one group
+    kOneGroup = 1ULL << 23,       // needs one group in a script, and before format 16
     kEachKey = 1ULL << 24,        // does for each of its keys what it would do for that key alone
     kWalksDatabase = 1ULL << 25,  // works on all keys of one database
     kComputesKeys = 1ULL << 26,   // reads further keys, which follow from patterns with '*'
@@ -96,10 +99,10 @@ struct Command {
     kOnShards = 1ULL << 31,
 
     // These flags describe the command's effect on data.
-    kEnqueues = 1ULL << 32,  // may make an entry in a queue, and gets an EntryKind of its own
-    kMoves = 1ULL << 33,     // removes from its first key what it writes to the other, which commits first
-    kPops = 1ULL << 34,      // its reply has the only copy of the data that it takes
-    kSwaps = 1ULL << 35,     // pops, and also stores data
+    kEnqueues = 1ULL << 32,      // may make an entry in a queue, and gets an EntryKind of its own
+    kMoves = 1ULL << 33,         // removes from its first key what it writes to the other
+    kPops = 1ULL << 34,          // its reply has the only copy of the data that it takes
+    kSwaps = 1ULL << 35,         // pops, and also stores data
     kSwapsWithGet = 1ULL << 36,  // does so with the option GET, or with SET on a bitmap
     kClears = 1ULL << 37,        // may delete a whole list at once
     kResolves = 1ULL << 38,      // overwrites the siblings that its third argument identifies
@@ -115,16 +118,10 @@ struct Command {
     kMatches = 1ULL << 46,      // matches a pattern against channels, or against all that it reads
 
     // These flags name the state of the connection or node that the command controls.
-    kBegins = 1ULL << 47,         // begins a transaction
-    kExecutes = 1ULL << 48,       // runs the queued transaction
-    kSelects = 1ULL << 49,        // its argument becomes the connection's database
     kAuthenticates = 1ULL << 50,  // may change the connection's user
-    kSetsProtocol = 1ULL << 51,
-    kSetsQuorum = 1ULL << 52,  // the commands before it have to be answered first
+    kSetsQuorum = 1ULL << 52,     // the commands before it have to be answered first
     kOnCopies = 1ULL << 53,  // concerns the copies of finished writes, so it cannot be part of a transaction
-    kOnToken = 1ULL << 54,   // returns or takes the session token
     kMutes = 1ULL << 55,     // turns replies off or on
-    kResets = 1ULL << 56,    // resets all of the above
     kOnConnection = 1ULL << 57,  // concerns other state, for which the other ports have no substitute
     kShowsSlots = 1ULL << 58,    // gives the client a slot map
     kConfigures = 1ULL << 59,    // stores a setting or a script in the node
@@ -147,6 +144,7 @@ struct Command {
   std::span<const Subcommand> subcommands = {};
   // Returns the further flags that these arguments give the command. The arguments fit the arity.
   uint64_t (*flags_with)(std::span<const BytesView> words) = nullptr;
+  Control control = Control::none;
 
   // all_commands() derives the remaining fields.
   uint16_t number = 0;  // the command's index in all_commands()
@@ -162,6 +160,11 @@ struct Command {
   uint64_t added_flags(std::span<const BytesView> words) const;
   constexpr bool is_in(BytesView family) const { return family == group; }
 };
+
+constexpr Command controlling(Control control, Command command) {
+  command.control = control;
+  return command;
+}
 
 std::span<const Command> all_commands();  // sorted by name
 // Looks up a command, ignoring case. Returns nullptr if the command is not supported.

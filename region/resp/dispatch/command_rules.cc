@@ -17,7 +17,8 @@ BytesView take_until(BytesView& text, char separator) {
 
 // Returns whether the category is that of the command's data type or purpose.
 bool is_of_family(const Command& command, BytesView category) {
-  if (command.has(kOnCopies | kSetsQuorum | kOnToken | kOnConnection) && !command.has(kAdmin))
+  if ((command.has(kOnCopies | kSetsQuorum | kOnConnection) || command.control == Control::token) &&
+      !command.has(kAdmin))
     return category == "connection";
   if (command.has(kClusterPort)) return category == "connection" && command.subcommands.empty();
   if (command.has(kComputesKeys)) return category == "list" || category == "set" || category == "sortedset";

@@ -12,7 +12,7 @@
 namespace atolldb::resp {
 
 // The requests of a script or transaction run on a `write_buffer` at their coordinator, or reach the buffers
-// of `locked_keys` from the port (held_keys.h). With `coordinator`, the port forwards the command
+// of `locked_keys` from the port (locked_groups.h). With `coordinator`, the port forwards the command
 // (one_group.h).
 enum class RunsOn : uint8_t { port, write_buffer, locked_keys, coordinator };
 

@@ -56,7 +56,7 @@ void Conversation::begin(std::vector<region::Request>&& requests) {
 
 std::vector<Conversation::Asked> Conversation::take_asked() {
   std::vector<Asked> out;
-  for (; sent_ < asked_.size() && sent_ - answered_ < kAskedAtOnce; ++sent_) {
+  for (; sent_ < asked_.size() && sent_ - answered_ < asked_at_once; ++sent_) {
     out.push_back({static_cast<uint32_t>(sent_), std::move(asked_[sent_])});
     // A command that collects pages keeps their key for the error of bound().
     if (kept_ > 0) asked_[sent_].key = out.back().request.key;

@@ -13,6 +13,7 @@
 
 #include <coroutine>
 #include <exception>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -65,6 +66,13 @@ class Routine {
   }
   bool done() const { return handle_.done(); }
   void resume() { handle_.resume(); }
+  // Runs a routine inside another routine of the same conversation, and returns false when it has ended:
+  //
+  //   for (Routine inner = lock_keys(c); inner.proceed();) co_await std::suspend_always();
+  bool proceed() {
+    resume();
+    return !done();
+  }
 
  private:
   std::coroutine_handle<promise_type> handle_;
@@ -126,8 +134,10 @@ class Conversation {
   Prng& random;
   // A command that computes much adds its work here, so that its script or transaction pauses in time.
   uint64_t steps = 0;
-  // The connection sends this request once a second while the coroutine runs, and drops the responses.
-  std::optional<region::Request> renewal;
+  // This is set while the coroutine commits across groups. The connection calls it once a second, sends the
+  // requests, and drops their responses.
+  std::function<std::vector<region::Request>()> renewals;
+  size_t asked_at_once = kAskedAtOnce;
 
   // The state of a blocking pop.
   struct Blocking {

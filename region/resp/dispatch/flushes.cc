@@ -28,7 +28,7 @@ void note_queued_flushes(const Node& node, const Session& session) {
   int64_t database = session.database;
   for (const QueuedCommand& queued : all) {
     if (is_flush_command(*queued.command)) record_flush(node, session, queued.words, database);
-    if (!queued.command->has(Command::kSelects)) continue;
+    if (queued.command->control != Control::select) continue;
     const int64_t selected = parse_number(queued.words[1]).value_or(-1);
     if (selected >= 0 && selected < kDatabases) database = selected;
   }

@@ -44,7 +44,7 @@ void show_to_monitors(const Node& node, const Session& session, const Command& c
   int64_t database = session.database;
   const auto show = [&](const Command& one, const std::vector<BytesView>& arguments) {
     if (one.has(Command::kAdmin, arguments)) return;
-    const int64_t selected = one.has(Command::kSelects) ? parse_number(arguments[1]).value_or(-1) : -1;
+    const int64_t selected = one.control == Control::select ? parse_number(arguments[1]).value_or(-1) : -1;
     if (selected >= 0 && selected < kDatabases) database = selected;
     const Bytes line = monitor_line(node, session, database, one, arguments);
     const bool names_channels = one.is_in("pubsub");
@@ -56,7 +56,7 @@ void show_to_monitors(const Node& node, const Session& session, const Command& c
     }
   };
   if (session.queued && !command.has(Command::kAtOnce)) return;
-  if (session.queued && command.has(Command::kExecutes) && !session.queued->is_refused())
+  if (session.queued && command.control == Control::exec && !session.queued->is_refused())
     for (const QueuedCommand& queued : session.queued->commands()) show(*queued.command, queued.views());
   show(command, words);
 }

@@ -135,6 +135,8 @@ struct Node {
   std::function<bool()> takes_transactions = [] { return false; };
   // Returns false if some coordinator of the region may be too old for commands that combine keys.
   std::function<bool()> keeps_drafts_open = [] { return true; };
+  // Returns whether all nodes can prepare updates, so that a transaction on several groups is atomic.
+  std::function<bool()> commits_across_groups = [] { return false; };
   // Returns false while some node may be too old for RENAME, COPY and SORT.
   std::function<bool()> copies_keys = [] { return true; };
   // Returns whether all nodes know arg::StoredTimes, arg::SourceIndex and the commands of version 0.6.

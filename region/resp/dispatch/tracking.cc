@@ -44,10 +44,10 @@ Tracking::Reads Tracking::reads_of(const Command* command, const std::vector<Byt
         reads.keys.push_back(key);
   };
   if (!session.queued && is_covered) add(*command, words);
-  if (!session.queued || !command->has(Command::kExecutes)) return reads;
+  if (!session.queued || command->control != Control::exec) return reads;
   for (const QueuedCommand& queued : session.queued->commands()) {
     const int64_t selected =
-        queued.command->has(Command::kSelects) ? parse_number(queued.words[1]).value_or(-1) : -1;
+        queued.command->control == Control::select ? parse_number(queued.words[1]).value_or(-1) : -1;
     if (selected >= 0 && selected < kDatabases) database = static_cast<uint8_t>(selected);
     // This command may be CLIENT CACHING YES, and tracking too much is harmless.
     is_covered |= settings.mode == Mode::opt_in && queued.command->has(Command::kOnConnection);
@@ -64,7 +64,7 @@ void Tracking::begin(const Command* command, const Reads& reads, const Session& 
     tracker->track(cache, node.placement.partition_of_key(key), key, commands_);
   // A coordinator of version 0.5 or older does not report the keys that a script reads without naming them.
   if (reads.has_script && !node.has_format_15()) note_untracked_read(std::nullopt);
-  is_executing_ = command != nullptr && command->has(Command::kExecutes);
+  is_executing_ = command != nullptr && command->control == Control::exec;
   if (!session.queued &&
       (command == nullptr || !command->has(Command::kOnConnection) || command->subcommands.empty()))
     excepts_transaction_ = std::exchange(excepts_next_, false);

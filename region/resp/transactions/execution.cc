@@ -7,6 +7,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/transactions/commit_in_turn.h"
 #include "region/resp/transactions/failed_writes.h"
 
 namespace atolldb::resp {
@@ -16,12 +17,15 @@ namespace {
 constexpr const char* kWrongReplies = "the key's coordinator has not sent one reply for each command";
 constexpr const char* kNoRoomForReplies =
     "replies that wait for earlier ones fill this node's memory for them; read less in one transaction";
-constexpr const char* kWatchNeedsOneUpdate =
-    "a command on siblings cannot share one update with the key's other writes, which WATCH "
-    "requires; send it outside the transaction";
+constexpr const char* kNeedsOneUpdate =
+    "a command on siblings cannot share one update with the key's other writes, which WATCH and commands on "
+    "several groups require; send it outside the transaction";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
-constexpr int kCombiningsRepeatedMax = 3;
+// A failover, a sync or the expiry of a key costs a commit across groups one of these attempts.
+constexpr int kCommitAttemptsMax = 8;
+// The requests of a commit across groups are small, and each further batch of them would wait for a commit.
+constexpr size_t kCommitRequestsAtOnce = 2'048;
 // The second attempt follows the first at once. Each further attempt waits for the connection's next tick.
 constexpr int kLoneAttemptsMax = 12;
 
@@ -30,55 +34,24 @@ bool may_change_something(const Command& command) {
   return command.has(Command::kWrite) || !command.has(Command::kReadOnly | Command::kRepeatable);
 }
 
-bool awaits_commit(const Step& step) {
-  return step.kind == Step::Kind::group && step.passes_holds && !step.continues;
-}
-
-bool needs_name(const std::deque<Step>& steps, const WatchedKeys& watched) {
-  return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::combine, &Step::kind) != steps.end();
-}
-
-Grouping grouping_of_exec(const Node& node) {
-  if (!node.takes_transactions()) return Grouping::none;
-  return node.placement.by_slots || node.keeps_drafts_open() ? Grouping::hiding : Grouping::whole;
-}
-
-// The first step detects a coordinator of an older version before anything has taken effect. A later step
-// would detect that too late, so a transaction that combines keys later is refused in advance.
-Result<std::deque<Step>> first_steps(const TransactionPlan& plan, Grouping grouping, const Node& node) {
-  Result<std::deque<Step>> steps = plan.steps(grouping);
-  const auto combines_later = [](const Step& step) {
-    return step.kind == Step::Kind::combine && step.position > 0;
-  };
-  if (steps && std::ranges::any_of(*steps, combines_later) && !node.keeps_drafts_open())
-    return Failure(ErrorCode::not_offered, kOlderCoordinator).error();
-  return steps;
-}
-
-// Returns the error with which a dry run stops its transaction, if there is one.
-Failure error_of_dry_run(const region::Response& response, bool may_split) {
-  if (has_passed_dry_run(response)) return {};
-  if (response.outcome == region::Outcome::unknown)
-    return Failure(region::rejected(code_after(response), "the coordinator of a key has not replied"));
-  if (response.code != Errc::refused) return Failure(response);
-  return may_split ? Failure() : Failure(ErrorCode::not_offered, kWatchNeedsOneUpdate);
-}
+// Returns whether the step's groups can also run one after the other, without locks.
+bool needs_no_locks(const Step& step) { return step.combining.empty() && !step.checks_watches; }
 
 }  // namespace
 
-Execution::Execution(Session& session, const Node& node, Prng& random)
-    : Execution(std::move(session.queued), std::exchange(session.watched, {}), false, grouping_of_exec(node),
-                session, node, random) {}
+Execution::Execution(Session& session, const Node& node)
+    : Execution(std::move(session.queued), std::exchange(session.watched, {}), false,
+                node.takes_transactions(), session, node) {}
 
 Execution::Execution(std::shared_ptr<const Transaction> lone, const Session& session, const Node& node,
-                     Prng& random, Grouping grouping)
-    : Execution(std::move(lone), {}, true, grouping, session, node, random) {}
+                     bool is_atomic)
+    : Execution(std::move(lone), {}, true, is_atomic, session, node) {}
 
 Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
-                     Grouping grouping, const Session& session, const Node& node, Prng& random)
+                     bool is_atomic, const Session& session, const Node& node)
     : node_(node),
       protocol_(session.protocol),
-      grouping_(grouping),
+      is_atomic_(is_atomic),
       transaction_(std::move(transaction)),
       watched_(std::move(watched)),
       plan_(transaction_->commands(), session.database, watched_, node.placement, is_lone),
@@ -86,126 +59,125 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       messages_(transaction_->commands()),
       grant_(grant_of(node, session.who, session)),
       rights_(node.access->key_rights(session.who)),
-      held_keys_(plan_, node, name_, grant_, rights_) {
+      retries_commit_(!is_lone) {
   if (plan_.scripts_to_probe(node).empty())
-    plan_steps(random);
+    plan_steps();
   else
     steps_.push_back({.kind = Step::Kind::probe});
 }
 
-void Execution::plan_steps(Prng& random) {
-  if (!adopt(first_steps(plan_, grouping_, node_))) messages_.take();
-  if (needs_name(steps_, watched_)) name_ = random_place(random);
+// Coordinators of version 0.4 keep no drafts open, so the groups run one after the other there.
+void Execution::plan_steps() {
+  Result<std::deque<Step>> planned = is_atomic_ ? plan_.steps() : plan_.steps_of_single_commands();
+  if (!planned) stop(Failure(planned.error()));
+  for (; planned && !planned->empty(); planned->pop_front()) {
+    Step& step = planned->front();
+    if (step.kind == Step::Kind::groups && !plan_.placement().by_slots && !node_.keeps_drafts_open()) {
+      if (!needs_no_locks(step)) stop({ErrorCode::not_offered, kOlderCoordinator});
+      std::ranges::move(steps_in_turn(plan_, step), std::back_inserter(steps_));
+      continue;
+    }
+    if (!step.left_out.empty()) replies_.expect_left_out(step.command, step.left_out);
+    std::ranges::sort(step.left_out, KeyLess());
+    steps_.push_back(std::move(step));
+  }
+  if (!is_stopped()) return;
+  steps_.clear();
+  messages_.take();
 }
 
 // A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
 // because a full disk may still have room for small removals.
-std::unique_ptr<Execution> Execution::next_attempt(const Session& session, Prng& random) const {
-  const Command& command = *plan_.commands().front().command;
+std::unique_ptr<Execution> Execution::next_attempt(const Session& session) const {
+  const QueuedCommand& queued = plan_.commands().front();
   const ErrorCode code = stopped_by_.code;
   const bool is_too_large = code == ErrorCode::too_large || code == ErrorCode::not_offered ||
-                            (code == ErrorCode::full && key_use(command) == KeySpec::kRemoves);
-  const bool splits = is_too_large && !command.has(Command::kIsolated) && grouping_ != Grouping::none;
+                            (code == ErrorCode::full && key_use(*queued.command) == KeySpec::kRemoves);
+  const bool splits = is_too_large && is_atomic_ &&
+                      !queued.command->has(Command::kIsolated | Command::kOneGroup, queued.views());
   if (!splits && (code != ErrorCode::busy || attempt_ >= kLoneAttemptsMax)) return nullptr;
-  auto next =
-      std::make_unique<Execution>(transaction_, session, node_, random, splits ? Grouping::none : grouping_);
+  auto next = std::make_unique<Execution>(transaction_, session, node_, is_atomic_ && !splits);
   next->attempt_ = attempt_ + 1;
   next->awaits_tick_ = !splits && attempt_ > 1;
   return next;
 }
 
+// The rights to the keys have been checked, and the user may not send the requests of a commit.
+Routine Execution::run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
+                              Output& reply) {
+  Writer writer(reply, c.reply.protocol(), *node.statistics);
+  const std::vector<BytesView> words(c.words.begin(), c.words.end());
+  auto transaction = std::make_shared<Transaction>(*node.room);
+  if (transaction->queue(*find_command(words.front()), words))
+    co_return writer.error(Failure(ErrorCode::busy, kNoRoomForCommands));
+  Execution execution(std::move(transaction), *c.session, node);
+  execution.woken_for_ = woken_for;
+  execution.retries_commit_ = true;
+  const region::Who user = std::exchange(c.who, region::kNodeItself);
+  while (!execution.write_next(reply)) {
+    execution.begin_step(true);
+    for (Routine step = execution.routine(c); step.proceed();) co_await std::suspend_always();
+    execution.end_step({}, false, {});
+  }
+  c.who = user;
+  c.names_databases = false;
+  if (execution.has_failed_without_effect()) writer.error(execution.error());
+}
+
 // -- Steps
-
-// Replaces the steps that have not begun. If planning has failed, this stops the execution and returns false.
-bool Execution::adopt(Result<std::deque<Step>>&& steps) {
-  if (!steps) {
-    stopped_by_ = Failure(steps.error());
-    return false;
-  }
-  steps_ = std::move(*steps);
-  uint8_t selected = kDatabases;  // No step has selected a database yet.
-  for (Step& step : steps_) {
-    if (step.kind != Step::Kind::command) continue;
-    if (step.has_key) {
-      // A step can be delayed past a SELECT. Unlike a plain command, a group names its own database.
-      if (selected != kDatabases && selected != step.key.database()) step.kind = Step::Kind::group;
-      continue;
-    }
-    const uint32_t index = step.pieces.front().command;
-    if (plan_.commands()[index].command->has(Command::kSelects)) selected = plan_.database_of(index);
-    replies_.expect_left_out(index, step.left_out);
-    std::ranges::sort(step.left_out, KeyLess());
-  }
-  return true;
-}
-
-// Until the transaction has changed something, the commands on a watched group recheck its watches
-// atomically.
-bool Execution::is_guarded(const Step& step) const {
-  return step.kind == Step::Kind::group && !has_changed_ && plan_.watches_group_of(step.key);
-}
 
 // Further replies are fetched only when they are next to be sent, so a slow reader costs this node no memory.
 bool Execution::is_fetch_due() const {
-  return (has_head_ || plan_.is_lone()) && !incomplete_.empty() && !held_keys_.hides_any() &&
+  return (has_head_ || plan_.is_lone()) && !incomplete_.empty() &&
          incomplete_.begin()->first == replies_.written();
 }
 
-bool Execution::replies_must_wait(const Step& step) const {
+bool Execution::replies_must_wait(const GroupCommands& group) const {
   return replies_.held_bytes() > kHeldReplyBytesMax &&
-         (!has_head_ || step.pieces.front().command != replies_.written());
+         (!has_head_ || group.pieces.empty() || group.pieces.front().command != replies_.written());
 }
 
 bool Execution::can_begin() const {
-  if (is_fetch_due()) return running_.empty();
-  if (steps_.empty()) return running_.empty() && !messages_.empty();
-  if (running_.empty()) return true;
-  const bool runs_alone = runs_guarded_ || running_.back().kind == Step::Kind::combine ||
-                          running_.back().kind == Step::Kind::dry_run;
-  return steps_.front().joins && !runs_alone && !is_guarded(steps_.front());
+  return !is_running_ && (is_fetch_due() || !steps_.empty() || !messages_.empty());
 }
 
 const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
   if (is_fetch_due()) steps_.push_front({.kind = Step::Kind::fetch});
   if (steps_.empty()) steps_.push_back({.kind = Step::Kind::publish});
-  Step& step = running_.emplace_back(std::move(steps_.front()));
+  running_ = std::move(steps_.front());
   steps_.pop_front();
-  if (step.has_key && (needs_coroutine || replies_must_wait(step))) step.kind = Step::Kind::group;
-  if (step.split_by != nullptr) node_.note_split(step.split_by->name);
-  runs_guarded_ = is_guarded(step);
-  return step.kind == Step::Kind::command ? &transaction_->commands()[step.pieces.front().command] : nullptr;
+  is_running_ = true;
+  if (running_.split_by != nullptr) node_.note_split(running_.split_by->name);
+  if (running_.kind != Step::Kind::command) return nullptr;
+  if (running_.groups.empty() || !(needs_coroutine || replies_must_wait(running_.groups.front())))
+    return &transaction_->commands()[running_.command];
+  running_.kind = Step::Kind::group;
+  return nullptr;
 }
 
 Routine Execution::routine(Conversation& conversation) {
-  const Step& step = running_.back();
   conversation.names_databases = true;
-  if (step.kind == Step::Kind::group) return run_group(conversation, step, runs_guarded_);
-  if (step.kind == Step::Kind::combine)
-    return held_keys_.run(conversation, step, steps_, watched_.tokens.empty());
-  if (step.kind == Step::Kind::dry_run) return run_dry(conversation, step.position);
-  if (step.kind == Step::Kind::probe) return probe_scripts(conversation);
-  if (step.kind == Step::Kind::unhold) return held_keys_.release(conversation);
-  if (step.kind == Step::Kind::fetch) return fetch_replies(conversation);
-  if (step.kind == Step::Kind::publish) return publish_messages(conversation);
-  return step.kind == Step::Kind::check ? check_watches(conversation, step.writes)
-                                        : release_watches(conversation);
+  if (running_.kind == Step::Kind::group) return run_group(conversation);
+  if (running_.kind == Step::Kind::groups) return run_groups(conversation);
+  if (running_.kind == Step::Kind::probe) return probe_scripts(conversation);
+  return running_.kind == Step::Kind::fetch ? fetch_replies(conversation) : publish_messages(conversation);
 }
 
+// A barrier may precede the check of the watched keys, so it must not rule out the null reply.
 void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& check) {
-  const Step& step = running_.front();
-  if (step.kind == Step::Kind::command) {
-    const Piece& piece = step.pieces.front();
-    const QueuedCommand& queued = transaction_->commands()[piece.command];
+  if (running_.kind == Step::Kind::command) {
+    const QueuedCommand& queued = transaction_->commands()[running_.command];
+    const bool changes =
+        may_change_something(*queued.command) && (watched_.tokens.empty() || has_checked_watches_);
     if (is_config_set(queued) && reply.outcome().code != ErrorCode::none)
       stop(Failure(reply));
     else
-      note_reply(reply, may_change_something(*queued.command), check, of_script);
-    if (of_script) messages_.take_from_script(piece.command, reply);
-    replies_.set(piece, std::move(reply));
-  } else if (step.kind == Step::Kind::combine) {
-    end_combining(step);
+      note_reply(reply, changes, check, of_script);
+    if (of_script) messages_.take_from_script(running_.command, reply);
+    replies_.set({running_.command}, std::move(reply));
   }
-  running_.pop_front();
+  has_checked_watches_ = has_checked_watches_ || running_.checks_watches;
+  is_running_ = false;
   if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
   if (watch_failed_ || is_stopped()) skip_steps();
 }
@@ -213,56 +185,6 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
 bool Execution::has_lost_writes() const {
   const auto writes = [](const QueuedCommand& queued) { return queued.command->has(Command::kWrite); };
   return is_stopped() && std::ranges::any_of(transaction_->commands(), writes);
-}
-
-bool Execution::holds_keys() const {
-  return held_keys_.hides_any() || (held_keys_.holds_all() && std::ranges::any_of(steps_, awaits_commit));
-}
-
-std::vector<region::Request> Execution::renewals() const {
-  std::vector<region::Request> requests = held_keys_.renewals_of_hidden();
-  if (!held_keys_.holds_all()) return requests;
-  for (const Step& step : steps_)
-    if (awaits_commit(step)) requests.push_back(held_keys_.renewal_of(step.key));
-  return requests;
-}
-
-void Execution::end_combining(const Step& step) {
-  HeldKeys::Outcome outcome = held_keys_.take_outcome();
-  // Nothing is committed yet, so the step can be repeated if the lock on a key was lost. A single command
-  // outside MULTI is not repeated here, because next_attempt() retries it.
-  if (outcome.failure && outcome.failure->code == Errc::busy && !plan_.is_lone() &&
-      ++combinings_repeated_ <= kCombiningsRepeatedMax) {
-    steps_.push_front(step);
-    if (held_keys_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
-    return;
-  }
-  if (outcome.failure) return stop(Failure(*outcome.failure));
-  if (!outcome.gave_up && step.needs_dry_run) {
-    steps_.emplace_front(step).needs_dry_run = false;
-    return steps_.push_front({.kind = Step::Kind::unhold});
-  }
-  if (!outcome.gave_up) {
-    for (auto& [command, reply] : outcome.replies) replies_.set_combined(command, std::move(reply));
-    return;
-  }
-  const bool releases = steps_.back().kind == Step::Kind::release;
-  if (!adopt(plan_.steps_without_holds(step.position))) {
-    stopped_by_.text += ": " + *outcome.gave_up;
-    return;
-  }
-  if (held_keys_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
-  if (releases) steps_.push_back({.kind = Step::Kind::release});
-}
-
-// Repeats a transaction whose first commit has found its draft lost. Returns false if any other step may have
-// had an effect or a reply, or if the transaction has claimed watched keys.
-bool Execution::begin_again() {
-  if (any_done_ || running_.size() > 1 || is_stopped() || !watched_.tokens.empty() || plan_.is_lone() ||
-      ++combinings_repeated_ > kCombiningsRepeatedMax || !adopt(plan_.steps(grouping_of_exec(node_))))
-    return false;
-  steps_.push_front({.kind = Step::Kind::unhold});
-  return true;
 }
 
 // A lone command stops only for a reason that may pass.
@@ -282,15 +204,18 @@ void Execution::stop(const Failure& why) {
   if (!is_stopped()) stopped_by_ = why;
 }
 
-// Gives an error to each command that has not begun. The steps that release locked and claimed keys remain.
+Failure Execution::error_of_skipped() const {
+  return Failure("EXECABORT not begun, because one before it was not carried out: " + stopped_by_.text);
+}
+
+// Gives an error to each command that has not begun.
 void Execution::skip_steps() {
-  const Failure skipped("EXECABORT not begun, because one before it was not carried out: " +
-                        stopped_by_.text);
-  const auto reply = std::make_shared<const Bytes>(skipped.reply().joined());
-  for (; !steps_.empty() && steps_.front().kind != Step::Kind::release; steps_.pop_front())
-    if (steps_.front().kind != Step::Kind::combine)
-      for (const Piece& piece : steps_.front().pieces) replies_.set(piece, reply);
-  if (held_keys_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
+  const auto reply = std::make_shared<const Bytes>(error_of_skipped().reply().joined());
+  for (const Step& step : std::exchange(steps_, {})) {
+    if (step.groups.empty()) replies_.set({step.command}, reply);
+    for (const GroupCommands& group : step.groups)
+      for (const Piece& piece : group.pieces) replies_.set(piece, reply);
+  }
   for (const uint32_t command : messages_.drop_commands()) replies_.set({command}, reply);
   if (watch_failed_) messages_.take();
 }
@@ -316,7 +241,7 @@ bool Execution::write_next(Output& output) {
   if (plan_.is_lone()) return write_lone_reply(output);
   if (!has_head_) return has_head_ = write_head(output);
   const size_t left = transaction_->commands().size() - replies_.written();
-  // The last reply waits until the watched keys are released, because the client may then notify others.
+  // The last reply waits until the messages are published, because the client may then notify others.
   if (left <= 1 && !has_ended()) return false;
   if (left > 0 && !replies_.has_next()) return false;
   if (left > 0) replies_.write_next(output);
@@ -345,76 +270,58 @@ bool Execution::write_lone_reply(Output& output) {
   return is_written_;
 }
 
-// -- Groups: the commands on one group of keys, which run as one update
+// -- One group
 
-Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
-  if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
+// The parts of a split group lock its keys against all other clients. The parts can fail separately, so a
+// transaction that watches keys is refused instead.
+Routine Execution::run_group(Conversation& c) {
+  using region::TransactionFlag;
+  const GroupCommands& group = running_.groups.front();
+  if (region::Request lookup = lookup_of_texts(plan_, group, node_); !lookup.args.empty())
     co_await c.ask(std::move(lookup));
-  GroupReplies replies(held_keys_.commit_of(step), step, plan_, *node_.statistics, replies_, messages_);
+  GroupReplies replies(call_of_group(plan_, group, name_), group, plan_, *node_.statistics, replies_,
+                       messages_);
   region::Request request = replies.next_request();
-  prepare(request, step, c.reply.protocol());
-  if (guarded)
-    for (const KeyView key : plan_.watched_in_group_of(step.key))
-      region::add_watch(request, key, watched_.tokens.find(key)->second);
+  region::arg::Resp3::set(request, c.reply.protocol() == Protocol::resp3);
+  set_flag(request, TransactionFlag::replies_later, replies_must_wait(group));
+  set_flag(request, TransactionFlag::goes_on, group.is_continued);
+  set_flag(request, TransactionFlag::continues, group.continues);
+  request.passes_holds = group.continues;
+  open_to_group(request, plan_, group, rights_);
+  add_scripts(request, plan_, group.pieces, node_, grant_);
+  if (running_.checks_watches) plan_.add_watches(request);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request)))
     co_return fail_group(replies, Failure(ErrorCode::busy, kNoRoomForCommands));
   region::Response response = co_await c.ask(std::move(request));
-  const bool wrote = response.number != 0;
   const bool is_refused = response.outcome == region::Outcome::rejected && response.code == Errc::refused;
-  const bool is_busy = response.outcome == region::Outcome::rejected && response.code == Errc::busy;
-  if (is_busy && awaits_commit(step) && begin_again()) co_return;
-  // Another transaction has taken a lost lock. A group without buffered writes can wait for its turn.
-  if (is_busy && awaits_commit(step) && !held_keys_.has_draft(step) && !step.is_continued &&
-      (step.hides || held_keys_.hides_any())) {
-    steps_.emplace_front(step).passes_holds = false;
-    co_return;
-  }
-  if (is_refused && step.pieces.size() > 1 && !region::is_own(step.key)) {
+  if (is_refused && group.pieces.size() > 1 && !region::is_own(group.key)) {
+    if (!watched_.tokens.empty()) co_return fail_group(replies, {ErrorCode::not_offered, kNeedsOneUpdate});
     if (name_.empty()) name_ = random_place(c.random);
-    split_group(step, replies);
+    const std::vector<Step> parts = plan_.parts_of(group);
+    steps_.insert(steps_.begin(), parts.begin(), parts.end());
   } else if (response.outcome != region::Outcome::done) {
     fail_group(replies, Failure(response));
-  } else if (!response.found && guarded) {
+  } else if (!response.found && running_.checks_watches) {
     watch_failed_ = true;
-  } else if (!replies.take(std::move(response))) {
-    fail_group(replies, Failure(ErrorCode::unknown, kWrongReplies));
   } else {
-    note_done(wrote);
-    held_keys_.note_committed(step);
-    end_portion(std::move(replies));
+    take_replies(std::move(replies), std::move(response));
   }
 }
 
-// Makes the dry runs of the groups that begin before the command with the index `before`.
-Routine Execution::run_dry(Conversation& c, uint32_t before) {
-  for (size_t next = 0; next < steps_.size() && !is_stopped();) {
-    std::vector<region::Request> requests;
-    Hold held(*node_.room);
-    for (; next < steps_.size() && requests.size() < Conversation::kAskedAtOnce; ++next) {
-      Step& step = steps_[next];
-      if (!step.needs_dry_run || !step.has_key || step.pieces.front().command >= before) continue;
-      step.needs_dry_run = false;
-      if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
-        co_await c.ask(std::move(lookup));
-      region::Request& request = requests.emplace_back(call_of_step(plan_, step, {}).next_request());
-      make_dry(request);
-      open_to_group(request, plan_, step, rights_);
-      add_scripts(request, plan_, step.pieces, node_, grant_);
-      if (!held.grow(region::bytes_of(request))) co_return stop(Failure(ErrorCode::busy, kNoRoomForCommands));
-    }
-    const std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
-    for (const region::Response& response : responses)
-      stop(error_of_dry_run(response, watched_.tokens.empty()));
-  }
+void Execution::take_replies(GroupReplies&& replies, Response&& response) {
+  const bool wrote = response.number != 0;
+  if (!replies.take(std::move(response)))
+    return fail_group(replies, Failure(ErrorCode::unknown, kWrongReplies));
+  note_done(wrote);
+  end_portion(std::move(replies));
 }
 
-// Splits a key's commands into several updates, which lock the key against all other clients. The parts can
-// fail separately, so a transaction that watches keys is refused instead.
-void Execution::split_group(const Step& step, GroupReplies& replies) {
-  if (!watched_.tokens.empty()) return fail_group(replies, {ErrorCode::not_offered, kWatchNeedsOneUpdate});
-  const std::vector<Step> parts = plan_.parts_of(step);
-  steps_.insert(steps_.begin(), parts.begin(), parts.end());
+// Gives the error to each command of the group, and stops the execution.
+void Execution::fail_group(GroupReplies& replies, const Failure& error) {
+  stop(error);
+  if (error.code == ErrorCode::unknown || error.code == ErrorCode::unreplicated) note_done(true);
+  replies.fail(error, !plan_.is_lone() || !has_failed_without_effect());
 }
 
 // A coordinator of version 0.5 commits its group despite a refusal. The later groups still do not run.
@@ -440,62 +347,61 @@ Routine Execution::fetch_replies(Conversation& c) {
   end_portion(std::move(replies));
 }
 
-void Execution::prepare(region::Request& request, const Step& step, Protocol protocol) const {
-  using region::TransactionFlag;
-  region::arg::Resp3::set(request, protocol == Protocol::resp3);
-  set_flag(request, TransactionFlag::replies_later, replies_must_wait(step));
-  set_flag(request, TransactionFlag::goes_on, step.is_continued || step.hides);
-  set_flag(request, TransactionFlag::continues, step.continues);
-  request.passes_holds = step.passes_holds;
-  open_to_group(request, plan_, step, rights_);
-  if (!request.value.empty()) add_scripts(request, plan_, step.pieces, node_, grant_);
+// -- Several groups
+
+Routine Execution::run_groups(Conversation& c) {
+  const LockedGroups::Context context{plan_, node_, grant_, rights_, c.reply.protocol(), woken_for_};
+  std::optional<LockedGroups> locked;
+  c.asked_at_once = kCommitRequestsAtOnce;
+  c.renewals = [&locked] { return locked->renewals(); };
+  for (int attempt = 1;; ++attempt) {
+    locked.emplace(context, running_, c.random);
+    for (Routine running = locked->run(c, attempt == 1 && !plan_.is_lone()); running.proceed();)
+      co_await std::suspend_always();
+    if (!locked->has_failed())
+      for (Routine commit = locked->has_two_phases() ? commit_in_two_phases(c, *locked)
+                                                     : commit_in_turn(c, plan_, running_, *locked);
+           commit.proceed();)
+        co_await std::suspend_always();
+    for (Routine release = locked->release(c); release.proceed();) co_await std::suspend_always();
+    const std::optional<Response>& failure = locked->failure;
+    const auto has_ended = [](const LockedGroups::Group& group) { return group.response.has_value(); };
+    const bool may_pass = failure && failure->outcome == region::Outcome::rejected &&
+                          failure->code == Errc::busy && !locked->has_failed_watch &&
+                          std::ranges::none_of(locked->groups, has_ended);
+    if (!may_pass || !retries_commit_ || attempt == kCommitAttemptsMax) break;
+  }
+  c.renewals = nullptr;
+  end_groups(*locked);
 }
 
-// Gives the error to each command of the group, and stops the execution.
-void Execution::fail_group(GroupReplies& replies, const Failure& error) {
-  stop(error);
-  if (error.code == ErrorCode::unknown || error.code == ErrorCode::unreplicated) note_done(true);
-  replies.fail(error, !plan_.is_lone() || !has_failed_without_effect());
-}
-
-// -- Watches
-
-region::Request Execution::watch_request(const Key& key, region::WatchAction action) const {
-  region::Request request;
-  request.op = region::Op::watch;
-  request.key = key;
-  region::WatchActionArg::set(request, action);
-  request.args = {watched_.tokens.at(key), name_};
-  return request;
-}
-
-// The lowest key is claimed first, so that two transactions with the same watched keys cannot both fail.
-Routine Execution::check_watches(Conversation& c, bool claims) {
-  const auto action = claims ? region::WatchAction::claim : region::WatchAction::check;
-  auto key = watched_.tokens.begin();
-  while (key != watched_.tokens.end() && !watch_failed_ && !is_stopped()) {
-    const auto end = claims && key == watched_.tokens.begin() ? std::next(key) : watched_.tokens.end();
-    std::vector<region::Request> requests;
-    for (auto at = key; at != end; ++at) requests.push_back(watch_request(at->first, action));
-    const std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
-    for (const region::Response& response : responses) {
-      if (response.outcome != region::Outcome::done)
-        stop(Failure(response));
-      else if (!response.found)
-        watch_failed_ = true;
-      else if (claims)
-        claimed_.push_back(key->first);
-      ++key;
+void Execution::end_groups(LockedGroups& locked) {
+  watch_failed_ = locked.has_failed_watch;
+  if (watch_failed_) return;
+  std::optional<Failure> error;
+  if (locked.failure && locked.failure->code == Errc::refused &&
+      locked.failure->message == region::kNeedsSeveralUpdates) {
+    if (needs_no_locks(running_)) {
+      const std::vector<Step> steps = steps_in_turn(plan_, running_);
+      steps_.insert(steps_.begin(), steps.begin(), steps.end());
+      return;
+    }
+    error = Failure(ErrorCode::not_offered, kNeedsOneUpdate);
+  } else if (locked.failure) {
+    error = Failure(*locked.failure);
+  }
+  for (auto& [command, reply] : locked.combined_replies) replies_.set_combined(command, std::move(reply));
+  if (error) stop(*error);
+  for (LockedGroups::Group& group : locked.groups) {
+    GroupReplies replies({group.commands->key, false}, *group.commands, plan_, *node_.statistics, replies_,
+                         messages_);
+    if (group.response) {
+      take_replies(std::move(replies), *std::move(group.response));
+    } else {
+      const bool is_skipped = !error || (locked.failed_group != nullptr && locked.failed_group != &group);
+      fail_group(replies, is_skipped ? error_of_skipped() : *error);
     }
   }
-}
-
-// A failed release is ignored, because a claim on a watched key expires by itself.
-Routine Execution::release_watches(Conversation& c) {
-  std::vector<region::Request> requests;
-  requests.reserve(claimed_.size());
-  for (const Key& key : claimed_) requests.push_back(watch_request(key, region::WatchAction::release));
-  co_await c.ask_all(std::move(requests));
 }
 
 }  // namespace atolldb::resp

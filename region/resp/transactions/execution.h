@@ -1,7 +1,7 @@
 #pragma once
 // Runs one EXEC from its first step to its last reply (transaction_plan.h defines the steps). The connection
-// begins the steps and sends their requests. It runs every step even if its client is gone or the node is
-// stopping.
+// begins the steps one after the other, and sends their requests. It runs every step even if its client is
+// gone or the node is stopping.
 //
 // Only a refusal (refusal_check.h) or a failure in the region ends an execution early: if a step cannot be
 // executed, no further step begins. The reply to EXEC is held back for as long as it may still become an
@@ -13,14 +13,14 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
-#include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/transactions/group_step.h"
-#include "region/resp/transactions/held_keys.h"
+#include "region/resp/transactions/locked_groups.h"
 #include "region/resp/transactions/transaction_messages.h"
 #include "region/resp/transactions/transaction_replies.h"
 
@@ -29,30 +29,31 @@ namespace atolldb::resp {
 class Execution {
  public:
   // Takes the session's queued commands and watched keys. `node` outlives the execution.
-  Execution(Session& session, const Node& node, Prng& random);
-  // Makes the first attempt of a command outside MULTI. The session's watched keys are not affected.
-  Execution(std::shared_ptr<const Transaction> lone, const Session& session, const Node& node, Prng& random,
-            Grouping grouping = Grouping::whole);
+  Execution(Session& session, const Node& node);
+  // Makes the first attempt of a command outside MULTI. The session's watched keys are not affected. Unless
+  // `is_atomic` is set, the command runs as its ordinary coroutine.
+  Execution(std::shared_ptr<const Transaction> lone, const Session& session, const Node& node,
+            bool is_atomic = true);
   Execution(const Execution&) = delete;
   Execution& operator=(const Execution&) = delete;
 
-  // Returns whether the next step can begin, given the steps that are still running.
+  // Runs the conversation's command once as a lone command, for a blocked client that may go on waiting.
+  // `woken_for` is the key for which the client has been woken.
+  static Routine run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
+                            Output& reply);
+
   bool can_begin() const;
   // Requires: can_begin(). Returns the command that the connection is to run, or nullptr if the step is
   // executed by routine(). With `needs_coroutine`, that holds even for a single command on one key.
   const QueuedCommand* begin_step(bool needs_coroutine = false);
   Routine routine(Conversation& conversation);
-  // Returns the sorted keys that the latest step's command on all keys, such as DBSIZE, must skip because
-  // other steps handle them (left_out.h). The span is valid until that step ends.
-  std::span<const KeyView> keys_left_out() const { return running_.back().left_out; }
+  // Returns the sorted keys that the running step's command on all keys, such as DBSIZE, must skip because
+  // another step handles them (left_out.h). The span is valid until that step ends.
+  std::span<const KeyView> keys_left_out() const { return running_.left_out; }
   // Returns the channels on which the transaction's scripts may publish.
   const pubsub::Grant& grant() const { return grant_; }
-  // Ends the oldest running step with its command's reply.
+  // Ends the running step with its command's reply.
   void end_step(Output&& reply, bool of_script, const RefusalCheck& check);
-  // Returns whether locked keys wait for their commits. Steps then continue even if the client does not read.
-  bool holds_keys() const;
-  // Returns the requests that renew the locks on those keys. Their responses are ignored.
-  std::vector<region::Request> renewals() const;
 
   // Writes the next part of EXEC's reply. Returns false if that part is not known yet, or all is written.
   bool write_next(Output& output);
@@ -68,66 +69,59 @@ class Execution {
   // Returns nullptr for EXEC.
   const Command* lone_command() const { return plan_.is_lone() ? plan_.commands().front().command : nullptr; }
   // Returns nullptr if the error is final. Requires: a lone command has failed without an effect.
-  std::unique_ptr<Execution> next_attempt(const Session& session, Prng& random) const;
+  std::unique_ptr<Execution> next_attempt(const Session& session) const;
   bool is_due() const { return !awaits_tick_; }
   void tick() { awaits_tick_ = false; }
 
  private:
   Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
-            Grouping grouping, const Session& session, const Node& node, Prng& random);
+            bool is_atomic, const Session& session, const Node& node);
 
   bool is_stopped() const { return stopped_by_.code != ErrorCode::none; }
-  bool has_ended() const { return steps_.empty() && running_.empty() && messages_.empty(); }
+  bool has_ended() const { return steps_.empty() && !is_running_ && messages_.empty(); }
   Routine probe_scripts(Conversation& c);
-  void plan_steps(Prng& random);
-  bool adopt(Result<std::deque<Step>>&& steps);
+  void plan_steps();
   bool is_fetch_due() const;
-  bool replies_must_wait(const Step& step) const;
-  bool is_guarded(const Step& step) const;
+  bool replies_must_wait(const GroupCommands& group) const;
   void note_reply(const Output& reply, bool changes, const RefusalCheck& check, bool of_script = false);
   void note_done(bool changes);
   void stop(const Failure& why);
+  Failure error_of_skipped() const;
   void skip_steps();
   bool write_head(Output& output);
   bool write_lone_reply(Output& output);
 
-  Routine run_group(Conversation& c, const Step& step, bool guarded);
-  Routine run_dry(Conversation& c, uint32_t before);
-  void prepare(region::Request& request, const Step& step, Protocol protocol) const;
+  Routine run_group(Conversation& c);
+  Routine run_groups(Conversation& c);
+  void end_groups(LockedGroups& locked);
+  void take_replies(GroupReplies&& replies, Response&& response);
   void fail_group(GroupReplies& replies, const Failure& error);
-  void split_group(const Step& step, GroupReplies& replies);
   void end_portion(GroupReplies&& replies);
   Routine fetch_replies(Conversation& c);
   Routine publish_messages(Conversation& c);
-  void end_combining(const Step& step);
-  bool begin_again();
-
-  Routine check_watches(Conversation& c, bool claims);
-  Routine release_watches(Conversation& c);
-  region::Request watch_request(const Key& key, region::WatchAction action) const;
 
   const Node& node_;
   const Protocol protocol_;  // the connection's protocol at EXEC
-  const Grouping grouping_;
+  const bool is_atomic_;
   const std::shared_ptr<const Transaction> transaction_;
   const WatchedKeys watched_;
   TransactionPlan plan_;
-  std::deque<Step> steps_;    // the steps that have not begun
-  std::deque<Step> running_;  // in the order in which they began
+  std::deque<Step> steps_;  // the steps that have not begun
+  Step running_;
+  bool is_running_ = false;
   TransactionReplies replies_;
   TransactionMessages messages_;
   const pubsub::Grant grant_;
   const Bytes rights_;  // the user's rights to keys at EXEC
   // The keys that have further replies waiting at their coordinators, by the next command that they answer.
   std::multimap<uint32_t, GroupReplies> incomplete_;
-  Bytes name_;  // the name under which this transaction claims watched keys and locks keys
-  HeldKeys held_keys_;
-  int combinings_repeated_ = 0, attempt_ = 1;
-  std::vector<Key> claimed_;
-  bool runs_guarded_ = false;  // The running step may yet find that a watched key has changed.
-  bool any_done_ = false;      // A command was executed, or may have been.
-  bool has_changed_ = false;   // A command may have changed something, so the reply cannot be null.
-  bool watch_failed_ = false;
+  Bytes name_;  // The parts of a split group keep their keys locked under this name.
+  std::optional<KeyView> woken_for_;
+  int attempt_ = 1;
+  bool retries_commit_;       // A commit across groups that has failed with BUSY is repeated within its step.
+  bool any_done_ = false;     // A command was executed, or may have been.
+  bool has_changed_ = false;  // A command may have changed something, so the reply cannot be null.
+  bool has_checked_watches_ = false, watch_failed_ = false;
   Failure stopped_by_;  // the error of the first step that was not executed
   bool has_head_ = false, is_written_ = false, awaits_tick_ = false;
 };

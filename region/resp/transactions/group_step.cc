@@ -1,7 +1,6 @@
 #include "region/resp/transactions/group_step.h"
 
 #include <algorithm>
-#include <array>
 #include <set>
 #include <utility>
 #include <vector>
@@ -38,51 +37,39 @@ void add_piece(GroupCall& call, const QueuedCommand& queued, const Piece& piece)
   call.value_reads += queued.command->has(Command::kReadsValues) ? 1 : 0;
 }
 
-GroupCall call_of_step(const TransactionPlan& plan, const Step& step, BytesView name) {
-  GroupCall call(step.key, step.writes, name);
-  for (const Piece& piece : step.pieces)
-    if (piece.combined_keys == 0) add_piece(call, plan.commands()[piece.command], piece);
+GroupCall call_of_group(const TransactionPlan& plan, const GroupCommands& group, BytesView name) {
+  GroupCall call(group.key, group.writes, name);
+  for (const Piece& piece : group.pieces) add_piece(call, plan.commands()[piece.command], piece);
   return call;
 }
 
-void make_dry(region::Request& request) {
-  append_command(request.value, std::array<BytesView, 1>{"discard"});
-  set_flag(request, region::TransactionFlag::uncommitted);
-  region::arg::IsDryRun::set(request, true);
-}
-
-// An ordinary error comes from a coordinator that knows no dry runs.
-bool has_passed_dry_run(const region::Response& response) {
-  return response.outcome == region::Outcome::done ||
-         (response.code == Errc::invalid && !RefusalCheck().refusal_in(Failure(response).reply()));
-}
-
-void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,
+void open_to_group(region::Request& request, const TransactionPlan& plan, const GroupCommands& group,
                    const Bytes& rights) {
   if (!plan.placement().by_slots) return;
-  Bytes allowed = step.confined_to.empty() ? rights : region::KeyRights(rights).confined_to(step.confined_to);
+  Bytes allowed =
+      group.confined_to.empty() ? rights : region::KeyRights(rights).confined_to(group.confined_to);
   if (has_flag(request, region::TransactionFlag::continues))
     return region::use_group(request, std::move(allowed));
-  const std::span<const KeyView> watched = plan.watched_in_group_of(step.key);
+  const std::span<const KeyView> watched = plan.watched_in_group_of(group.key);
   std::set<KeyView, KeyLess> keys(watched.begin(), watched.end());
-  for (const Piece& piece : step.pieces) {
+  for (const Piece& piece : group.pieces) {
     const QueuedCommand& queued = plan.commands()[piece.command];
     if (piece.combined_keys == 0 && (piece.key_word != 0 || has_one_key(*queued.command))) {
-      keys.emplace(queued.words[std::max(1U, piece.key_word)], step.key.database());
+      keys.emplace(queued.words[std::max(1U, piece.key_word)], group.key.database());
       continue;
     }
     for (const KeyView key : plan.keys_of(piece.command))
-      if (plan.placement().are_in_one_group(key, step.key)) keys.insert(key);
+      if (plan.placement().are_in_one_group(key, group.key)) keys.insert(key);
   }
   // Only a request on one key can read from a snapshot.
   if (plan.is_lone() && keys.size() == 1 && region::reads_key(request.op) &&
-      !plan.commands().front().command->has(Command::kIsolated))
+      !region::arg::HasCommitStep::of(request) && !plan.commands().front().command->has(Command::kIsolated))
     return;
   region::use_group(request, std::move(allowed));
   for (const KeyView key : keys) region::declare_key(request, key);
 }
 
-region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node) {
+region::Request lookup_of_texts(const TransactionPlan& plan, const GroupCommands& group, const Node& node) {
   std::set<Bytes> missing;
   for (const Piece& piece : group.pieces) {
     const auto& [command, words] = plan.commands()[piece.command];
@@ -111,7 +98,7 @@ void add_scripts(region::Request& request, const TransactionPlan& plan, std::spa
   if (has_script) grant.add_to(request);
 }
 
-GroupReplies::GroupReplies(GroupCall&& call, const Step& group, const TransactionPlan& plan,
+GroupReplies::GroupReplies(GroupCall&& call, const GroupCommands& group, const TransactionPlan& plan,
                            Statistics& statistics, TransactionReplies& replies, TransactionMessages& messages)
     : plan_(plan), statistics_(statistics), replies_(replies), messages_(messages), call_(std::move(call)) {
   pieces_.reserve(group.pieces.size());

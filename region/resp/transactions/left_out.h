@@ -1,6 +1,7 @@
 #pragma once
-// Lets a command on all keys, such as DBSIZE or FLUSHDB, stand between the commands of one key without
-// splitting that key's update (docs/internals/replication.md, rule 24).
+// Lets a command on all keys, such as DBSIZE or FLUSHDB, stand between a transaction's commands on keys
+// without splitting their commit (rule 24, "Transactions and watches", in
+// docs/internals/replication/transactions.md).
 //
 // The command leaves such a key out of its walk. The key's group has a piece in the command's place instead,
 // which asks for the key's type or deletes the key. The command's reply is put together from both parts.

@@ -34,19 +34,17 @@ SourcesByDigest queued_sources(const TransactionPlan& plan) {
 
 }  // namespace
 
-// A script without keys that precedes all commands on keys runs by itself, and moves to its group.
+// A script without keys that is the only command runs by itself, and moves to its group.
 std::vector<uint32_t> TransactionPlan::scripts_to_probe(const Node& node) const {
   std::vector<uint32_t> scripts;
-  bool follows_keys = false;
   for (uint32_t index = 0; index < commands_.size() && placement_.by_slots; ++index) {
     const Command& command = *commands_[index].command;
     if (command.has(Command::kScript) && !placement_.is_whole(database_of(index)))
       if (const ScriptCall script = script_call_at(*this, index);
           script.needs_probe_in_transaction(command, node)) {
-        if (!follows_keys && !script.deciding_key() && !script.is_ambiguous()) continue;
+        if (commands_.size() == 1 && !script.deciding_key() && !script.is_ambiguous()) continue;
         scripts.push_back(index);
       }
-    follows_keys = follows_keys || !command.keys.empty();
   }
   return scripts;
 }
@@ -96,7 +94,7 @@ Routine Execution::probe_scripts(Conversation& c) {
     }
     plan_.place_script(index, std::move(key));
   }
-  plan_steps(c.random);
+  plan_steps();
 }
 
 }  // namespace atolldb::resp

@@ -77,10 +77,7 @@ void TransactionReplies::set(const Piece& piece, Output&& reply) {
 }
 
 void TransactionReplies::expect_left_out(uint32_t command, const std::vector<KeyView>& keys) {
-  if (keys.empty())
-    left_out_.erase(command);
-  else
-    left_out_[command] = keys;
+  left_out_[command] = keys;
 }
 
 void TransactionReplies::set_part_of_walk(const Piece& piece, Output&& reply) {

@@ -156,7 +156,7 @@ void HeldReplies::note_request(uint32_t slot, Request& request, Session& session
 // A draft sees only the reads of its own requests. The parts of an open draft count once, with its commit.
 void HeldReplies::note_step(uint32_t slot, const Request& request, const Node& node) {
   if (admitted_.regions == 0 || !admitted_.is_program || request.op == Op::watch ||
-      region::is_uncommitted(request))
+      request.op == Op::settle || region::is_uncommitted(request))
     return;
   if (request.op == Op::transaction_read && request.value.empty() &&
       !has_flag(request, region::TransactionFlag::continues))

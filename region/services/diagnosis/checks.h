@@ -78,6 +78,8 @@ Lines find_lasting_differences(const Reports& nodes);
 Lines find_fold_obstacles(const Reports& nodes);
 // Names the nodes at which writes have lately failed to get the regions that they require.
 Lines find_failed_waits(const Reports& nodes);
+// Names each node's oldest transaction across groups that has waited for its decision for seconds.
+Lines find_undecided_transactions(const Reports& nodes);
 Lines find_overloaded(const Reports& nodes);
 // Names the clients that have lately got CROSSSLOT, and the remedy.
 Lines find_cross_slot_clients(const Placement& placement, const Reports& nodes);

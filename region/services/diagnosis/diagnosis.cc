@@ -73,6 +73,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
 
   add(Severity::warning, find_overloaded(nodes),
       "Spread the clients over all nodes, send less, or add nodes.");
+  add(Severity::warning, find_undecided_transactions(nodes),
+      "The keys are unlocked as soon as both partitions have a quorum. Start the stopped nodes.");
   add(Severity::warning, find_weak_writes(nodes));
   add(Severity::warning, find_races(nodes));
   add(Severity::warning, find_database_troubles(topology.placement, nodes));

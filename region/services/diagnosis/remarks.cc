@@ -180,6 +180,18 @@ Lines find_overloaded(const Reports& nodes) {
   return lines;
 }
 
+Lines find_undecided_transactions(const Reports& nodes) {
+  Lines lines;
+  for (const Json& node : nodes)
+    if (const Json oldest = node.value("undecided_transaction", Json()); oldest.is_object())
+      lines.push_back("transaction " + oldest.value("id", "") + " has kept keys of partition " +
+                      std::to_string(oldest.value("partition", 0)) + " locked at " + node.value("node", "") +
+                      " for " + std::to_string(oldest.value("waited_ms", int64_t{0}) / 1'000) +
+                      " s, and waits for the decision of partition " +
+                      std::to_string(oldest.value("deciding_partition", 0)));
+  return lines;
+}
+
 Lines find_failed_waits(const Reports& nodes) {
   Lines lines;
   for (const Json& node : nodes)

@@ -42,7 +42,7 @@ UsedCommand judge_command(const std::string& name, uint64_t calls) {
   } else if ((command->flags & resp::Command::kScript) != 0) {
     used.support = Support::in_part;
     used.note = "a script can access one group of keys; see docs/reference/scripts.md";
-  } else if (command->has(resp::Command::kExecutes)) {
+  } else if (command->control == resp::Control::exec) {
     used.support = Support::in_part;
     used.note = "a transaction is atomic only within one group of keys; see docs/reference/transactions.md";
   }

@@ -1,0 +1,284 @@
+#include "region/core/scheduler/commit_records.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/transaction_records.h"
+#include "region/core/operations/grant_list.h"
+#include "region/core/scheduler/group_draft.h"
+#include "region/request/limit_errors.h"
+
+namespace atolldb::region {
+
+namespace {
+// A prepared group asks for its decision after this time. Normally the deciding group has come first.
+constexpr Duration kFirstInquiryAfter = Duration::millis(500);
+constexpr Duration kSettledAgainEvery = Duration::millis(200);
+constexpr const char* kRecordIsChanging = "the transaction's record cannot be used yet; try again soon";
+
+size_t encoded_size_max(const std::vector<Key>& keys) {
+  constexpr size_t kBytesBesideKey = 8;
+  size_t bytes = 0;
+  for (const Key& key : keys) bytes += key.size() + kBytesBesideKey;
+  return bytes;
+}
+}  // namespace
+
+// -- Writing records
+
+Result<Key> CommitRecords::record_key_of(KeyView home, BytesView lock_name) const {
+  if (lock_name.size() < kTransactionIdBytes) return {Errc::invalid, "the transaction has no id"};
+  const Placement& placement = term_.node.topology.placement;
+  Key key = transaction_record_of(placement.group_of(home), lock_name.substr(0, kTransactionIdBytes));
+  if (key.size() <= kKeyBytesMax && placement.are_in_one_group(key, home)) return key;
+  return {
+      Errc::too_large,
+      with_key_named("a transaction on several groups can write only keys with a hash tag, or of at most " +
+                         std::to_string(kKeyBytesMax - kReplyRecordHeadBytes) + " bytes",
+                     home.bytes())};
+}
+
+// The prepared update removes its own record, so it has to be encoded again if that record needs more chunks.
+Result<Bytes> CommitRecords::encode_prepared(crdt::Delta& update, KeyView key,
+                                             const TransactionRecord& record) {
+  constexpr size_t kBytesBesideKeys = 64, kSpareChunks = 16;
+  const Dot record_dot{update.dot().actor, update.dot().counter + 1};
+  add_removal_of_chunks(update, key, record_dot, 0, 1);
+  std::vector<crdt::PackedItems> packed = update.packed;
+  Result<Bytes> bytes = writes_.encode(update);
+  if (!bytes) return bytes;
+  const size_t record_bytes = bytes->size() + record.home.size() + encoded_size_max(record.peers) +
+                              encoded_size_max(record.locked) + kBytesBesideKeys;
+  if (record_bytes <= TransactionRecord::kChunkBytes) return bytes;
+  update.packed = std::move(packed);
+  add_removal_of_chunks(update, key, record_dot, 1,
+                        record_bytes / TransactionRecord::kChunkBytes + kSpareChunks);
+  return crdt::encode(update, term_.node.compatibility.dot_form());
+}
+
+Status CommitRecords::add_record_to(std::optional<crdt::Delta>& update, KeyWaits::Waiter& last,
+                                    const CommitStep& step) {
+  const Key& home = last.request.key;
+  const bool prepares = step.role == CommitRole::prepare;
+  if (!term_.node.compatibility.allows(Feature::commits_across_groups))
+    return {Errc::busy, "this node does not know yet that the upgrade is complete; try again soon"};
+  if (step.role > CommitRole::decide || (prepares ? step.peers.size() != 1 : step.peers.empty()))
+    return {Errc::invalid, "a prepared group names one deciding group, which names all prepared groups"};
+  const Result<Key> key = record_key_of(home, name_of_transaction(last.request));
+  if (!key) return key.error();
+  if (entries_.contains(*key)) return {Errc::invalid, "the transaction has a record in this group already"};
+  if (prepares && !update) return ok();
+  TransactionRecord record{term_.node.region, home, step.peers};
+  Dot dot = term_.next_dot();
+  if (prepares) {
+    const auto& locked = waits_.claim_of(last).keys();
+    record.locked.assign(locked.begin(), locked.end());
+    Result<Bytes> prepared = encode_prepared(*update, *key, record);
+    if (!prepared) return prepared.error();
+    record.update = std::move(*prepared);
+    update.reset();
+    ++dot.counter;
+  }
+  if (!update) {
+    update = join_with_empty_sections({}, {home}, dot);
+    update->contexts = {term_.partition.data().clock()};
+  }
+  add_record(*update, *key, record, term_.next_stamp());
+  return ok();
+}
+
+void CommitRecords::note_logged(KeyWaits::Waiter& last, CommitStep&& step, const Dot& dot,
+                                GrantList& grants) {
+  const Request& request = last.request;
+  const Key key = record_key_of(request.key, name_of_transaction(request)).value();
+  const bool decides = step.role == CommitRole::decide;
+  OpenRecord& entry = entries_[key];
+  entry.settlement =
+      std::make_shared<Settlement>(Settlement{key, request.key, std::move(step.peers), decides});
+  entry.since = entry.due = term_.now();
+  if (decides) return;
+  entry.due = entry.due + kFirstInquiryAfter + term_.node.peers.distance() * 3 + extra_lease_of(request);
+  entry.syncs = term_.syncs;
+  entry.grants = grants.take();
+  lock(entry, last.claim, dot);
+  entry.claim->ticket = waits_.last_ticket();
+  term_.partition.reserved_dots.emplace(entry.reserved, key);
+}
+
+void CommitRecords::lock(OpenRecord& entry, std::shared_ptr<KeyClaim> claim, const Dot& record_dot) {
+  entry.claim = std::move(claim);
+  entry.claim->blocks_reads = true;
+  entry.claim->set_state(KeyClaim::State::prepared);
+  entry.reserved = reserved_dot_of(record_dot);
+  term_.reserved_dots.insert(entry.reserved);
+}
+
+// -- Following the stored records
+
+void CommitRecords::load() {
+  if (canary("election_forgets_prepared")) return;
+  for (const auto& [dot, write] : term_.partition.conditional.pending()) {
+    const auto inherit = [&, record_dot = dot](const Key& key) {
+      if (!is_transaction_record(key) || chunk_number_in(key) != 0 || entries_.contains(key)) return;
+      auto claim = std::make_shared<KeyClaim>(waits_.locks().claims, key);
+      claim->add_whole_group();
+      lock(entries_[key], std::move(claim), record_dot);
+    };
+    inherit(write.key);
+    std::ranges::for_each(write.more_keys, inherit);
+  }
+  for (const Key& key : find_records(term_.node, term_.partition))
+    if (!entries_.contains(key)) read_entry(key);
+}
+
+void CommitRecords::read_entry(KeyView key) {
+  std::optional<StoredRecord> stored = read_record(term_.node, term_.partition, key);
+  erase(key);
+  if (!stored) return;
+  TransactionRecord& record = stored->record;
+  OpenRecord& entry = entries_[Key(key)];
+  entry.since = entry.due = term_.now();
+  entry.settlement = std::make_shared<Settlement>(
+      Settlement{Key(key), record.home, std::move(record.peers), record.is_decision()});
+  if (record.is_decision()) return;
+  auto claim = std::make_shared<KeyClaim>(waits_.locks().claims, record.home);
+  for (const Key& locked : record.locked) claim->add(locked);
+  if (record.locked.empty()) claim->add_whole_group();
+  lock(entry, std::move(claim), stored->dot);
+}
+
+void CommitRecords::erase(KeyView key) {
+  const auto at = entries_.find(key);
+  if (at == entries_.end()) return;
+  if (const OpenRecord& entry = at->second; entry.claim) {
+    entry.claim->set_state(KeyClaim::State::unlisted);
+    term_.reserved_dots.erase(entry.reserved);
+    if (term_.partition.data().clock().contains(entry.reserved))
+      term_.partition.reserved_dots.erase(entry.reserved);
+  }
+  entries_.erase(at);
+}
+
+bool CommitRecords::is_changing(KeyView key) const {
+  const Partition& partition = term_.partition;
+  return partition.conditional.waits_for(key) || partition.staging.is_merging() ||
+         partition.data().is_half_merged();
+}
+
+// Requires: the record has an entry.
+void CommitRecords::report_if_due(KeyView key) {
+  if (is_changing(key)) return;
+  if (!entries_.find(key)->second.settlement) read_entry(key);
+  const auto at = entries_.find(key);
+  if (at == entries_.end() || term_.now() < at->second.due) return;
+  at->second.due = term_.now() + kSettledAgainEvery;
+  term_.work.settlements.push_back(at->second.settlement);
+}
+
+void CommitRecords::note_committed(KeyView key) {
+  if (entries_.contains(key)) report_if_due(key);
+}
+
+void CommitRecords::tick() {
+  if (term_.now() < next_look_ || (entries_.empty() && term_.partition.reserved_dots.empty())) return;
+  next_look_ = term_.now() + kSettledAgainEvery;
+  std::vector<Key> due;
+  for (const auto& [key, entry] : entries_)
+    if (!entry.settlement || entry.due <= term_.now()) due.push_back(key);
+  for (const Key& key : due) report_if_due(key);
+  fill_lost_reservations();
+}
+
+// If an election has superseded a record, nobody else knows its reserved dot. The gap would keep this
+// process's updates off the fast paths.
+void CommitRecords::fill_lost_reservations() {
+  const crdt::DotSet& clock = term_.partition.data().clock();
+  std::erase_if(term_.partition.reserved_dots, [&](const auto& reservation) {
+    const auto& [dot, key] = reservation;
+    if (clock.contains(dot)) return true;
+    const Dot record_dot{dot.actor, dot.counter + 1};
+    return !term_.reserved_dots.contains(dot) && clock.contains(record_dot) && !is_changing(key) &&
+           !read_record(term_.node, term_.partition, key) && remove(key, record_dot, 1, dot).has_value();
+  });
+}
+
+std::optional<CommitRecords::Undecided> CommitRecords::oldest_undecided() const {
+  std::optional<Undecided> oldest;
+  for (const auto& [key, entry] : entries_)
+    if (entry.claim && entry.settlement && (!oldest || term_.now() - entry.since > oldest->waited))
+      oldest = {Bytes(transaction_id_in(key)),
+                term_.node.topology.placement.partition_of_key(entry.settlement->peers.front()),
+                term_.now() - entry.since};
+  return oldest;
+}
+
+// -- Ending transactions
+
+bool CommitRecords::may_write() const { return term_.may_enter() && term_.quorum.reaches(); }
+
+void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant deadline) {
+  using enum SettleAction;
+  const auto reply = [&](const Status& done) {
+    term_.replies.send(to, done ? Response() : rejected(done.error()));
+  };
+  const std::optional<SettleAction> action = SettleActionArg::of(request);
+  if (!action) return reply({Errc::invalid, "a transaction is settled with an action from 0 to 4"});
+  if (action == unlock || action == abort) waits_.locks().drop_hold(request.key, request.value);
+  const Result<Key> key = record_key_of(request.key, request.value);
+  if (action == unlock || !key) return reply(ok());
+  const bool may_get_record = action == inquire && !canary("inquiry_ignores_lock") &&
+                              waits_.locks().is_locked_by(request.key, transaction_id_in(*key));
+  if (may_get_record || !term_.verdicts.all_held() || is_changing(*key))
+    return reply({Errc::busy, kRecordIsChanging});
+  const std::optional<StoredRecord> stored = read_record(term_.node, term_.partition, *key);
+  if (term_.is_damaged()) return reply({Errc::unavailable, kBeingRepaired});
+  if (!stored) erase(*key);
+  // The reply waits for the record's uncommitted updates, among which is any earlier apply.
+  if (action == inquire || (action == apply && !stored))
+    return reads_.answer({.op = Op::settle, .key = *key, .r = request.r}, to, deadline,
+                         {.found = stored.has_value()});
+  if (!stored || stored->record.is_decision() != (action == forget)) return reply(ok());
+  if (action != apply)
+    return reply(remove(*key, stored->dot, stored->chunks,
+                        action == forget ? term_.next_dot() : reserved_dot_of(stored->dot)));
+  if (const Status applied = enter_prepared(*key, *stored, writes_.answer_to(request, to, deadline, {}));
+      !applied)
+    reply(applied);
+}
+
+// The update is unconditional, because its outcome is certain. If it is lost in a failover, the record stays,
+// and the next coordinator enters the same update again.
+Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored, PendingAnswer&& answer) {
+  const Bytes& bytes = stored.record.update;
+  if (!may_write()) return {Errc::busy, kRecordIsChanging};
+  const Result<crdt::Delta> update = term_.partition.decode(bytes);
+  if (!update) return update.error();
+  const auto at = entries_.find(key);
+  // Replicas look for conflicts only in the updates that may have missed another update.
+  const bool has_seen_all = at != entries_.end() && at->second.syncs == term_.syncs &&
+                            (!at->second.claim->has_met_arrival || canary("prepared_update_stays_fresh"));
+  const Epoch epoch = has_seen_all || !term_.epoch.made(update->dot()) ? Epoch() : kLoneEpoch;
+  const Update entering{update->key, update->dot(), {term_.next_stamp(), {}, bytes, epoch}, &*update};
+  const bool answers_early = canary("decision_forgotten_early");
+  if (answers_early) term_.replies.send(answer.to, Response());
+  if (committer_.commit(entering, {&answer, answers_early ? 0U : 1U}) != Merged::merged && !answers_early)
+    return {Errc::busy, kRecordIsChanging};
+  GrantObserver* observer = term_.work.grant_observer;
+  if (observer != nullptr && at != entries_.end() && !at->second.grants.empty())
+    observer->after_grants(term_.partition, term_.epoch, update->dot(), std::move(at->second.grants));
+  erase(key);
+  return ok();
+}
+
+Status CommitRecords::remove(KeyView key, const Dot& record_dot, size_t chunks, const Dot& dot) {
+  const crdt::Delta removal = removal_of_record(key, record_dot, chunks, dot);
+  const Bytes bytes = crdt::encode(removal);
+  if (!may_write() ||
+      committer_.commit({key, dot, {term_.next_stamp(), {}, bytes}, &removal, false}) != Merged::merged)
+    return {Errc::busy, kRecordIsChanging};
+  erase(key);
+  return ok();
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,87 @@
+#pragma once
+// A coordinator's part in transactions across groups, from their records on (rule 108, "One commit across
+// groups", in docs/internals/replication/commit.md; tests/model/commit_model.py). The class writes the
+// records, keeps the keys of prepared updates locked, and serves Op::settle. It reports each record that is
+// due to the node's Settler, which sends the requests that end the transaction.
+//
+// Invariants:
+// - While the coordinator is active, each stored or pending record of this region has an entry.
+// - Exactly one update ever has a reserved dot: the prepared update, or the bare removal of its record.
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "region/core/commit/write_path.h"
+#include "region/core/replica/transaction_record.h"
+#include "region/core/scheduler/key_waits.h"
+#include "region/core/state/grant.h"
+#include "region/request/request_commit.h"
+
+namespace atolldb::region {
+
+class CommitRecords {
+ public:
+  struct Undecided {
+    Bytes transaction_id;
+    PartitionId decider{};
+    Duration waited;
+  };
+
+  CommitRecords(Term& term, KeyWaits& waits, Committer& committer, WritePath& writes, ReadPath& reads)
+      : term_(term), waits_(waits), committer_(committer), writes_(writes), reads_(reads) {}
+
+  bool empty() const { return entries_.empty(); }
+  // Returns the prepared update that has waited longest for its decision.
+  std::optional<Undecided> oldest_undecided() const;
+
+  // Finds the records that other coordinators have written. Call this after the election, after a sync,
+  // and after a merge in steps.
+  void load();
+  // A conditional write of this key has been applied or superseded.
+  void note_committed(KeyView key);
+  void tick();
+
+  // Turns the update of a group's last request into the update that the step has to log. That is the record
+  // of the prepared update, or the update together with the decision.
+  Status add_record_to(std::optional<crdt::Delta>& update, KeyWaits::Waiter& last, const CommitStep& step);
+  // That update has been logged under `dot`. The record takes over the request's claim.
+  void note_logged(KeyWaits::Waiter& last, CommitStep&& step, const Dot& dot, GrantList& grants);
+  void settle(const Request& request, const ReplyTo& to, Instant deadline);
+
+ private:
+  struct OpenRecord {
+    // This is nullptr for an inherited record that is still pending, and that locks its whole group.
+    std::shared_ptr<const Settlement> settlement;
+    std::shared_ptr<KeyClaim> claim;  // A decision has no claim.
+    Dot reserved;
+    Instant since, due;
+    // These two are set only in the term that has prepared the update.
+    std::optional<uint64_t> syncs = std::nullopt;  // This was Term::syncs at that time.
+    std::vector<Grant> grants = {};
+  };
+  using Entries = std::map<Key, OpenRecord, KeyLess>;
+
+  Result<Key> record_key_of(KeyView home, BytesView lock_name) const;
+  Result<Bytes> encode_prepared(crdt::Delta& update, KeyView key, const TransactionRecord& record);
+  bool is_changing(KeyView key) const;
+  bool may_write() const;
+  void lock(OpenRecord& entry, std::shared_ptr<KeyClaim> claim, const Dot& record_dot);
+  void read_entry(KeyView key);
+  void erase(KeyView key);
+  void report_if_due(KeyView key);
+  void fill_lost_reservations();
+  Status enter_prepared(KeyView key, const StoredRecord& stored, PendingAnswer&& answer);
+  Status remove(KeyView key, const Dot& record_dot, size_t chunks, const Dot& dot);
+
+  Term& term_;
+  KeyWaits& waits_;
+  Committer& committer_;
+  WritePath& writes_;
+  ReadPath& reads_;
+  Entries entries_;
+  Instant next_look_{INT64_MIN};
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,76 @@
+#pragma once
+// The requests of a commit across groups (rule 108, "One commit across groups", in
+// docs/internals/replication/commit.md).
+//
+// A transaction request with arg::HasCommitStep has a *lock name* and an encoded CommitStep in args[1]. The
+// lock name consists of the transaction's id and the *grant* of its lock on the group. The request that takes
+// the lock has a grant of zeros. While the draft stays open, each response ends with an encoded LockState.
+//
+// Op::settle. key: the key of the transaction's requests to the group; value: a lock name. See SettleAction.
+
+#include <optional>
+#include <vector>
+
+#include "region/request/request_transaction.h"
+#include "region/request/versioned.h"
+
+namespace atolldb::region {
+
+inline constexpr uint8_t kCommitVersion = 1;
+
+// Says what a group's last request does with the draft. These numbers are sent between nodes.
+enum class CommitRole : uint8_t {
+  alone = 0,    // It commits the writes, if there are any. No other group depends on them.
+  prepare = 1,  // It logs the writes in a record, and keeps the keys locked.
+  decide = 2,   // It commits the writes together with the decision.
+};
+
+struct CommitStep {
+  CommitRole role = CommitRole::alone;
+  uint32_t extra_lease_ms = 0;  // A transaction on many groups needs longer to come back to each.
+  // A group that prepares names the deciding group by its key, and that group names all prepared groups.
+  std::vector<Key> peers = {};
+  void fields(auto& io) { io(role, extra_lease_ms, peers); }
+};
+
+struct LockState {
+  Bytes grant = Bytes(kGrantBytes, '\0');
+  uint64_t update_bytes = 0;  // This estimate is 0 only if the draft has no writes.
+  uint64_t reply_bytes = 0;
+  void fields(auto& io) { io(grant, update_bytes, reply_bytes); }
+};
+
+// These numbers are sent between nodes, so they must never change.
+enum class SettleAction : uint8_t {
+  // Response::found: the group has a record of the transaction. The request fails with Errc::busy while the
+  // transaction has its lock on the group, and may therefore still write a record.
+  inquire = 0,
+  apply = 1,   // The reply is sent when the prepared update is committed.
+  abort = 2,   // The lock ends, and the prepared update is dropped.
+  unlock = 3,  // The lock ends. The transaction may lock the group again.
+  forget = 4,  // The decision is removed.
+};
+using SettleActionArg = arg::Choice<SettleAction::forget, Op::settle>;
+
+inline void set_commit_step(Request& transaction, BytesView lock_name, const CommitStep& step) {
+  transaction.args[1] = Bytes(lock_name) + encode_versioned(kCommitVersion, step);
+  arg::HasCommitStep::set(transaction, true);
+}
+
+// Returns the defaults for a request without a valid step.
+inline CommitStep commit_step_of(const Request& transaction) {
+  if (!arg::HasCommitStep::of(transaction) || name_of_transaction(transaction).size() != kLockNameBytes)
+    return {};
+  auto step = decode_versioned<CommitStep>(
+      kCommitVersion, BytesView(transaction.args[1]).substr(kLockNameBytes), "a step of a commit");
+  return step ? std::move(*step) : CommitStep();
+}
+
+inline Request request_to_settle(SettleAction action, KeyView key, BytesView lock_name) {
+  Request request{.op = Op::settle, .key = Key(key), .value = Bytes(lock_name)};
+  SettleActionArg::set(request, action);
+  request.passes_holds = request.needs_quorum = true;
+  return request;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,295 @@
+#include "region/resp/transactions/locked_groups.h"
+
+#include <algorithm>
+#include <span>
+
+#include "region/request/refusals.h"
+#include "region/request/request_codec.h"
+#include "region/resp/dispatch/command_run.h"
+#include "region/resp/transactions/key_commands.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+using region::TransactionFlag;
+
+// The locks of a transaction last one millisecond longer for this many groups.
+constexpr size_t kGroupsOfLeaseMs = 2;
+// Beyond this many bytes, the replies of further groups stay at their coordinators until they are due.
+constexpr size_t kCollectedReplyBytesMax = 24U << 20;
+
+bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
+
+bool is_rejected_as_busy(const Response& response) {
+  return response.outcome == region::Outcome::rejected && response.code == Errc::busy;
+}
+
+Bytes new_transaction_id(Prng& random) { return random_place(random).substr(0, kTransactionIdBytes); }
+
+}  // namespace
+
+LockedGroups::LockedGroups(const Context& context, const Step& step, Prng& random)
+    : context_(context),
+      step_(step),
+      has_two_phases_(context.node.commits_across_groups()),
+      id_(new_transaction_id(random)),
+      extra_lease_ms_(has_two_phases_ ? static_cast<uint32_t>(step.groups.size() / kGroupsOfLeaseMs) : 0),
+      renewed_(context.node.statistics->now()) {
+  groups.reserve(step.groups.size());
+  for (const GroupCommands& commands : step.groups) groups.push_back({&commands});
+}
+
+Routine LockedGroups::run(Conversation& c, bool counts_commands) {
+  for (const GroupCommands& commands : step_.groups)
+    if (Request lookup = lookup_of_texts(context_.plan, commands, context_.node); !lookup.args.empty())
+      co_await c.ask(std::move(lookup));
+  for (Routine locking = lock_all(c); locking.proceed();) co_await std::suspend_always();
+  for (size_t next = 0; next < step_.combining.size() && !has_failed(); ++next) {
+    const uint32_t index = step_.combining[next];
+    if (counts_commands) context_.node.statistics->begin(context_.plan.commands()[index].command->number);
+    for (Routine running = run_combining(c, index); running.proceed();) co_await std::suspend_always();
+  }
+  if (has_failed() || step_.combining.empty()) co_return;
+  std::vector<Group*> unfinished;
+  std::vector<Request> rest;
+  for (Group& group : groups) {
+    if (std::ranges::all_of(std::span(group.commands->pieces).subspan(group.sent), is_combined)) continue;
+    unfinished.push_back(&group);
+    rest.push_back(next_part(group, UINT32_MAX));
+  }
+  std::vector<Response> responses = co_await c.ask_all(std::move(rest));
+  for (size_t i = 0; i < responses.size(); ++i) accept_part(*unfinished[i], responses[i]);
+}
+
+// The first round tries all locks at once. At a conflict, the transaction gives up its locks on the later
+// groups, and waits for the busy group in that group's queue. Each wait wins a lock, so nobody starves. Older
+// coordinators cannot try a lock, so there the transaction waits for one group after the other.
+Routine LockedGroups::lock_all(Conversation& c) {
+  std::vector<Request> requests;  // The requests that give up locks come first.
+  bool has_conflict = false;
+  for (size_t next = 0, tried = kGroupsOfRoundMax; next < groups.size() && !has_failed();) {
+    const bool waits = has_conflict || !has_two_phases_ || next + 1 == groups.size();
+    const size_t unlocks = requests.size(), end = std::min(groups.size(), next + (waits ? 1 : tried));
+    Hold memory(*context_.node.room);
+    for (Group& group : std::span(groups).subspan(next, end - next)) {
+      const auto combined = std::ranges::find_if(group.commands->pieces, is_combined);
+      const uint32_t before = combined == group.commands->pieces.end() ? UINT32_MAX : combined->command;
+      region::arg::TriesLock::set(requests.emplace_back(next_part(group, before)), !waits);
+      if (memory.grow(region::bytes_of(requests.back()))) continue;
+      requests.resize(unlocks);
+      fail(region::rejected(Errc::busy, kNoRoomForCommands));
+      break;
+    }
+    std::vector<Response> responses = co_await c.ask_all(std::exchange(requests, {}));
+    size_t busy = end;
+    for (size_t i = unlocks; i < responses.size(); ++i)
+      if (const size_t at = next + i - unlocks; !waits && is_rejected_as_busy(responses[i]))
+        busy = std::min(busy, at);
+      else
+        accept_part(groups[at], responses[i]);
+    for (size_t at = busy; at < end && !has_failed(); ++at) {
+      if (groups[at].is_locked)
+        requests.push_back(request_to_unlock(groups[at], region::SettleAction::unlock));
+      groups[at] = {groups[at].commands};
+    }
+    // A round tries at most twice as many locks as the previous round has kept, which bounds the wasted work.
+    if (!waits) tried = std::clamp<size_t>(2 * (busy - next), 4, kGroupsOfRoundMax);
+    has_conflict = busy < end;
+    next = busy;
+  }
+}
+
+Routine LockedGroups::run_combining(Conversation& c, uint32_t index) {
+  const Node& node = context_.node;
+  const QueuedCommand& queued = context_.plan.commands()[index];
+  CommandRun running;
+  Conversation& command = running.open(std::vector<Bytes>(queued.words), context_.protocol,
+                                       context_.plan.database_of(index), node, c.random, Hold(*node.room));
+  running.begin(*queued.command, node, RunsOn::locked_keys);
+  RefusalCheck check;
+  while (running.is_suspended()) {
+    std::vector<Conversation::Asked> asked = running.next_requests();
+    std::vector<Group*> targets;
+    std::vector<Request> requests;
+    for (Conversation::Asked& one : asked) {
+      Group* group = targets.emplace_back(find_group(one.request));
+      ensure(group != nullptr || region::is_read(one.request.op),
+             "a combining command writes only its groups");
+      requests.push_back(group != nullptr ? next_part(*group, index, &one.request) : one.request);
+      Bytes().swap(one.request.value);
+    }
+    std::vector<Response> responses = co_await c.ask_all(std::move(requests));
+    node.statistics->go_on(queued.command->number);
+    for (size_t i = 0; i < responses.size(); ++i) {
+      if (targets[i] != nullptr && !(accept_part(*targets[i], responses[i]) && unwrap(responses[i])))
+        co_return;
+      // A lock makes the pages of a key show one state, as a snapshot does.
+      if (targets[i] != nullptr && asked[i].request.op == Op::pieces) responses[i].found = true;
+      check.note(*queued.command, responses[i]);
+      running.answer(asked[i].number, std::move(responses[i]), command.reply);
+    }
+  }
+  accept_reply(index, command, check);
+}
+
+// -- Requests
+
+LockedGroups::Group* LockedGroups::find_group(const Request& request) {
+  const TransactionPlan& plan = context_.plan;
+  const auto name_of = [&plan](const Group& group) { return plan.group_of(group.commands->key); };
+  const auto at = std::ranges::lower_bound(groups, plan.group_of(request.key), KeyLess(), name_of);
+  return at != groups.end() && name_of(*at) == plan.group_of(request.key) ? &*at : nullptr;
+}
+
+// Each request says how many requests have run on the draft, so a delayed request cannot change it unnoticed.
+Request LockedGroups::request_for(const Group& group, GroupCall&& call,
+                                  const region::CommitStep& step) const {
+  Request request = call.next_request();
+  // An older coordinator would let a read pass the locks of other transactions.
+  request.op = group.commands->writes || !has_two_phases_ ? Op::transaction : Op::transaction_read;
+  set_flag(request, TransactionFlag::continues, group.is_locked);
+  request.passes_holds = group.is_locked;
+  region::arg::PartsBefore::set(request, group.parts);
+  region::arg::Resp3::set(request, context_.protocol == Protocol::resp3);
+  request.args.back() = id_;
+  if (has_two_phases_)
+    set_commit_step(request, id_ + group.lock.grant, {step.role, extra_lease_ms_, step.peers});
+  open_to_group(request, context_.plan, *group.commands, context_.rights);
+  return request;
+}
+
+// Returns a request for the group's draft, with the unsent commands before the index `before`, and `inner`.
+// The first such request takes the lock.
+Request LockedGroups::next_part(Group& group, uint32_t before, const Request* inner) {
+  const TransactionPlan& plan = context_.plan;
+  const std::span<const Piece> pieces = group.commands->pieces;
+  const size_t first = group.sent;
+  GroupCall call(group.commands->key, true);
+  for (; group.sent < pieces.size() && pieces[group.sent].command < before; ++group.sent)
+    if (const Piece& piece = pieces[group.sent]; !is_combined(piece))
+      add_piece(call, plan.commands()[piece.command], piece);
+  if (inner != nullptr) call.add(*inner);
+  group.extra_ms += call.extra_ms;
+  Request part = request_for(group, std::move(call));
+  set_flag(part, TransactionFlag::uncommitted);
+  set_flag(part, TransactionFlag::stays_open);
+  group.parts += part.value.empty() ? 0 : 1;
+  if (!group.is_locked && step_.checks_watches) plan.add_watches(part);
+  if (!group.is_locked && context_.woken_for == group.commands->key) region::arg::IsWoken::set(part, true);
+  add_scripts(part, plan, pieces.subspan(first, group.sent - first), context_.node, context_.grant);
+  return part;
+}
+
+// A draft without commands survives a sync or an expiry, so the watched keys are checked once more.
+Request LockedGroups::last_request(Group& group, region::CommitStep step) {
+  GroupCall call(group.commands->key, true);
+  call.extra_ms = group.extra_ms;
+  Request last = request_for(group, std::move(call), step);
+  if (step_.checks_watches && has_two_phases_) context_.plan.add_watches(last);
+  set_flag(last, TransactionFlag::replies_later,
+           reply_bytes_ > 0 && reply_bytes_ + group.lock.reply_bytes > kCollectedReplyBytesMax);
+  reply_bytes_ += group.lock.reply_bytes;
+  group.may_be_prepared = step.role == region::CommitRole::prepare;
+  return last;
+}
+
+// At an older coordinator, an empty request without the flag `continues` ends the lock.
+Request LockedGroups::request_to_unlock(const Group& group, region::SettleAction action) const {
+  if (has_two_phases_) return request_to_settle(action, group.commands->key, id_ + group.lock.grant);
+  Request request = GroupCall(group.commands->key, false, id_).next_request();
+  request.passes_holds = true;
+  return request;
+}
+
+// If a request fails, the lock expires, and a prepared group learns the outcome from the deciding group.
+Routine LockedGroups::release(Conversation& c) {
+  const bool has_aborted = has_failed_watch || (failure && failure->outcome == region::Outcome::rejected);
+  std::vector<Request> requests;
+  for (Group& group : groups)
+    if (std::exchange(group.is_locked, false) || (group.may_be_prepared && has_aborted))
+      requests.push_back(request_to_unlock(group, region::SettleAction::abort));
+  co_await c.ask_all(std::move(requests));
+}
+
+std::vector<Request> LockedGroups::renewals() {
+  const Instant now = context_.node.statistics->now();
+  if (now - renewed_ < Duration::millis(extra_lease_ms_ / 2)) return {};
+  renewed_ = now;
+  std::vector<Request> requests;
+  for (const Group& group : groups) {
+    if (!group.is_locked) continue;
+    Request& renewal = requests.emplace_back(request_for(group, {group.commands->key, true}));
+    region::arg::PartsBefore::set(renewal, 0);
+    set_flag(renewal, TransactionFlag::uncommitted);
+    set_flag(renewal, TransactionFlag::stays_open);
+  }
+  return requests;
+}
+
+// -- Responses
+
+// Records that the attempt has failed without an effect. A lasting reason takes precedence over Errc::busy,
+// which makes the caller try again.
+bool LockedGroups::fail(Response why) {
+  if (why.outcome == region::Outcome::unknown && why.code == Errc::unavailable) why.code = Errc::busy;
+  why.outcome = region::Outcome::rejected;
+  if (!failure || failure->code == Errc::busy) failure = std::move(why);
+  return false;
+}
+
+bool LockedGroups::accept_part(Group& group, Response& response) {
+  // A group that has timed out would delay the release for as long again.
+  group.is_locked = response.outcome == region::Outcome::done && response.found;
+  if (response.outcome != region::Outcome::done) return fail(response);
+  has_failed_watch = has_failed_watch || !response.found;
+  if (!response.found) return false;
+  if (response.number != region::kDraftIsOpen)
+    return fail(region::rejected(Failure(ErrorCode::not_offered, kOlderCoordinator).error()));
+  if (!has_two_phases_ || !response.value.empty() || response.values.empty()) return true;
+  auto state =
+      region::decode_versioned<region::LockState>(region::kCommitVersion, response.values.back(), "a lock");
+  if (!state) return fail(region::rejected(state.error()));
+  group.lock = std::move(*state);
+  response.values.pop_back();
+  return true;
+}
+
+bool LockedGroups::accept_last(Group& group, Response&& response) {
+  group.is_locked = false;
+  if (response.outcome != region::Outcome::done) return fail(std::move(response));
+  has_failed_watch = has_failed_watch || !response.found;
+  if (!response.found) return false;
+  if (!has_two_phases_) reply_bytes_ += bytes_of_values(response);
+  group.response = std::move(response);
+  return true;
+}
+
+// A lone STORE command that was refused before any write keeps its reply, so that it is not tried again
+// without locks. After BUSY, it is tried again with locks.
+bool LockedGroups::accept_reply(uint32_t command, Conversation& ended, const RefusalCheck& check) {
+  const TransactionPlan& plan = context_.plan;
+  std::optional<Error> refusal = check.refusal_in(ended.output);
+  const auto destroys = [](const QueuedCommand& later) { return may_destroy_unread(*later.command); };
+  if (ended.is_cut_short && std::ranges::any_of(std::span(plan.commands()).subspan(command), destroys))
+    refusal = {Errc::too_large, kWriteAfterShortRead};
+  const Command& row = *plan.commands()[command].command;
+  if (refusal && (!plan.is_lone() || ended.writes_portions || refusal->code == Errc::busy ||
+                  row.has(Command::kIsolated) || !stores_combination(row) || row.has(Command::kMoves)))
+    return fail(region::rejected(*refusal));
+  combined_replies.emplace_back(command, std::move(ended.output));
+  return true;
+}
+
+// Replaces the response to a part by the response to its inner request.
+bool LockedGroups::unwrap(Response& response) {
+  const bool is_whole = response.values.size() == 1 && response.value.empty();
+  auto decoded = region::decode_responses(is_whole ? BytesView(response.values.front()) : BytesView());
+  if (!decoded || decoded->size() != 1)
+    return fail(
+        region::rejected(Errc::too_large, "a command on several groups reads too much of one key at once"));
+  response = std::move(decoded->front());
+  return true;
+}
+
+}  // namespace atolldb::resp
