@@ -12,6 +12,7 @@
 #include "tests/sim/backlog_runs.h"
 #include "tests/sim/cleanup_runs.h"
 #include "tests/sim/clock_runs.h"
+#include "tests/sim/commit/runs.h"
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/count_runs.h"
 #include "tests/sim/detour_runs.h"
@@ -333,6 +334,10 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("move: ")) {
     const auto wrong = sim::run_move(where, seed);
     return wrong ? Catch{"moves", *wrong} : Catch{};
+  }
+  if (where.starts_with("two phases: ")) {
+    const auto wrong = sim::run_two_phases(where, seed);
+    return wrong ? Catch{"two phases", *wrong} : Catch{};
   }
   if (where == "key counts") {
     const auto wrong = sim::run_key_counts(seed);

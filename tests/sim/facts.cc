@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/transaction_records.h"
 #include "region/core/repair/exchange_cursor.h"
 #include "region/core/replica/receipts.h"
 #include "tests/sim/delta_facts.h"
@@ -157,7 +158,8 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
   }
   const bool is_batch = !batch_writes_.empty() && record.delta == batch_delta_;
   if (!is_batch && (!is_judged_apart(update.key) || is_scripted(update.key))) classify(*delta, update);
-  if (is_judged_apart(update.key) || delta->fold) update.kind = UpdateKind::journal;
+  if (is_judged_apart(update.key) || delta->fold || is_transaction_record(delta->key))
+    update.kind = UpdateKind::journal;
   if (delta->fold) {
     folded_[record.partition].join(without_fillers(record.partition, delta->fold->issued));
     probes_.hit(Probe::fold);

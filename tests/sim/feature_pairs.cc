@@ -98,6 +98,7 @@ std::string_view name_of(Feature feature) {
                                                                   "weak writes",
                                                                   "scripts",
                                                                   "transactions",
+                                                                  "two-phase commits",
                                                                   "resolved conflicts",
                                                                   "restores",
                                                                   "change feed",
@@ -140,6 +141,7 @@ Features features_of(const RunResult& result) {
     note(Feature::weak_writes, o.is_weak());
   }
   note(Feature::streams, result.probes.count(Probe::stream_delivery) > 0);
+  note(Feature::commits_across_groups, result.probes.count(Probe::commit_across_groups) > 0);
   note(Feature::feed, result.probes.count(Probe::feed_change) > 0);
   note(Feature::fences, result.probes.count(Probe::fence_left) > 0);
   note(Feature::evictions, result.probes.count(Probe::key_evicted) > 0);

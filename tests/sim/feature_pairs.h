@@ -28,6 +28,7 @@ enum class Feature : uint8_t {
   weak_writes,
   scripts,
   transactions,
+  commits_across_groups,
   resolved_conflicts,
   restores,
   feed,

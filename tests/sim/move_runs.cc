@@ -20,7 +20,8 @@ class HeldMember : public ReplicaStage {
     version_ = call(y, step(Op::sismember, MoveStep::hold_if_present, '1')).value;
   }
 
-  // Returns a request as the Redis port sends it. The move's name consists of the letter `move`.
+  // Returns a request as the Redis port of version 0.6 sends it. The move's name consists of the letter
+  // `move`.
   static region::Request step(Op op, MoveStep kind, char move) {
     region::Request out = request(op, "jobs", Bytes(region::kMoveNameBytes, move));
     out.args = {"job"};

@@ -15,7 +15,7 @@ class PipelineStage : public ReplicaStage {
  public:
   PipelineStage(uint64_t seed, bool by_slots) : ReplicaStage(options_with(seed, by_slots)) {
     node_.placement = world.topology().placement;
-    node_.takes_transactions = [] { return true; };
+    node_.takes_transactions = node_.commits_across_groups = [] { return true; };
   }
 
   // Another client's transaction delays all writes of the key for 2 seconds.
@@ -33,12 +33,9 @@ class PipelineStage : public ReplicaStage {
     asked_.erase(asked_.begin());
     connection_.answer(lost.slot, lost.number, region::uncertain(Errc::timeout, "no reply"), asked_);
   }
-  // Returns the replies that arrive in this time. A request that contains `delayed` waits for the next call.
-  Bytes serve(Duration time, BytesView delayed = {}) {
-    const auto pump = [this, delayed] {
-      if (!delayed.empty() && !asked_.empty() && !region::arg::IsDryRun::of(asked_.front().request) &&
-          asked_.front().request.value.find(delayed) != Bytes::npos)
-        return false;
+  // Returns the replies that arrive in this time.
+  Bytes serve(Duration time) {
+    const auto pump = [this] {
       for (resp::Asked& one : std::exchange(asked_, {})) {
         const auto answer = [this, slot = one.slot, number = one.number](const region::Response* response) {
           if (response != nullptr) connection_.answer(slot, number, region::Response(*response), asked_);
@@ -88,15 +85,20 @@ void entry_waits_for_job(uint64_t seed) {
   expect(s.serve(Duration::seconds(5)) == "+OK\r\n:1\r\n+OK\r\n", "the writes do not succeed");
 }
 
-// The queue is updated first, and the job's update does not reach the coordinator for a while.
+// A node of version 0.6 updates the queue first, and hides that key until it has written the job.
 void entry_is_hidden(uint64_t seed) {
   PipelineStage s(seed, true);
-  s.send_lines("MULTI\nSADD job a\nLPUSH queue job\nSADD job b\nEXEC\n");
-  Bytes replies = s.serve(Duration::millis(200), "SADD");
+  region::Request part =
+      s.request(region::Op::transaction, "queue", "*3\r\n$5\r\nLPUSH\r\n$5\r\nqueue\r\n$3\r\njob\r\n");
+  part.args = {Bytes(), "holder"};
+  region::Request last = part;
+  set_flag(part, region::TransactionFlag::goes_on);
+  s.call(s.y, std::move(part));
   const auto read = s.start(s.z, s.request(region::Op::llen, "queue"), Duration::millis(100));
   expect(!s.is_done(read), "a hidden entry is read before its job is written");
-  replies += s.serve(Duration::seconds(10));
-  expect(replies.ends_with("*3\r\n:1\r\n:1\r\n:1\r\n"), "the writes do not succeed");
+  last.value.clear();
+  last.passes_holds = true;
+  s.call(s.y, std::move(last));
   s.world.run_for(Duration::millis(100));
   expect(read->number == 1, "the entry stays hidden");
 }

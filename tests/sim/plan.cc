@@ -555,6 +555,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   if (scenario.faults.empty() && seed % 7 != 0)
     plan.world.waits_for_clocks = seed % 7 == 1 ? std::optional(true) : std::nullopt;
   plan.has_extents = scenario.extents;
+  plan.has_commits = scenario.commits;
   if (scenario.extents) plan_fence_story(plan);
   if (scenario.streams) plan_stream_story(plan);
   if (scenario.caches) plan_cache_story(plan);
@@ -584,8 +585,9 @@ std::string describe(const Plan& plan) {
          (w.network.datagrams ? ", datagrams" : "") + (w.network.is_congested ? ", congested" : "") +
          (plan.backup ? ", backup" : "") + (plan.streams ? ", streams" : "") +
          (plan.has_extents ? ", extents" : "") + (w.feed_bytes_max > 0 ? ", feed" : "") +
-         (plan.has_caches ? ", caches" : "") + (plan.changes_users ? ", users" : "") +
-         (w.databases.empty() ? "" : ", fences") + (w.has_joins ? ", joins" : "") +
+         (plan.has_caches ? ", caches" : "") + (plan.has_commits ? ", commits" : "") +
+         (plan.changes_users ? ", users" : "") + (w.databases.empty() ? "" : ", fences") +
+         (w.has_joins ? ", joins" : "") +
          (plan.old_clients_percent > 0 ? ", " + number(plan.old_clients_percent) + " % old clients" : "") +
          (plan.clock_jumps ? ", jumping clocks" : "") + (w.spares > 0 ? ", spare nodes" : "") +
          (w.spare_regions > 0 ? ", spare regions" : "") +

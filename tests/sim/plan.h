@@ -106,6 +106,7 @@ struct Plan {
   bool has_extents = false;     // see extent_story.h
   bool changes_users = false;   // see user_story.h
   bool has_caches = false;      // see cache_story.h
+  bool has_commits = false;     // see commit/story.h
   std::vector<PlannedOperation> operations;  // in the order of time
   std::vector<PlannedFault> faults;          // likewise
 };

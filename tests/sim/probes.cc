@@ -82,6 +82,8 @@ std::string_view Probes::name(Probe probe) {
       return "piece of a backup restored";
     case Probe::fence_left:
       return "fence left by a delete";
+    case Probe::commit_across_groups:
+      return "commit across groups";
     case Probe::key_evicted:
       return "eviction reported";
     case Probe::count_:

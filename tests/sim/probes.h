@@ -33,21 +33,22 @@ enum class Probe : uint8_t {
   removed_from_reserve,
   journal_row_written,
   sibling_kept,
-  shared_read,        // a shared read answered a GET
-  writes_batched,     // several guarded writes shared an update
-  retry_found,        // an increment was found by its request id
-  request_id_behind,  // a first attempt named another epoch
-  relayed,            // a message of another region went through the wrong node
-  detour,             // a node began to reach a peer through a third region
-  backlog_sync,       // a sync has replaced a replication backlog
-  stream_delivery,    // a consumer group delivered an entry
-  feed_change,        // a reader of the feed got a change outside a reset
-  users_changed,      // a change of the users was acknowledged
-  machine_joined,     // a machine that had presented a token began to vote
-  put_back,           // a piece of a backup was restored
-  time_repaired,      // the operator acted on a node that waited for clocks
-  fence_left,         // an acknowledged delete left a fence
-  key_evicted,        // a node reported evictions
+  shared_read,           // a shared read answered a GET
+  writes_batched,        // several guarded writes shared an update
+  retry_found,           // an increment was found by its request id
+  request_id_behind,     // a first attempt named another epoch
+  relayed,               // a message of another region went through the wrong node
+  detour,                // a node began to reach a peer through a third region
+  backlog_sync,          // a sync has replaced a replication backlog
+  stream_delivery,       // a consumer group delivered an entry
+  feed_change,           // a reader of the feed got a change outside a reset
+  users_changed,         // a change of the users was acknowledged
+  machine_joined,        // a machine that had presented a token began to vote
+  put_back,              // a piece of a backup was restored
+  time_repaired,         // the operator acted on a node that waited for clocks
+  fence_left,            // an acknowledged delete left a fence
+  key_evicted,           // a node reported evictions
+  commit_across_groups,  // a transaction that wrote several groups was acknowledged
   count_
 };
 

@@ -10,11 +10,14 @@ namespace {
 RedisReply flatten_replies(const std::vector<Bytes>& output) {
   std::stringstream lines;
   for (const Bytes& part : output) lines << part;
-  RedisReply reply{region::Outcome::done, {}, {}};
+  RedisReply reply{region::Outcome::done, {}, {}, lines.str()};
   for (Bytes line; std::getline(lines, line);) {
     line.pop_back();
     if (line.starts_with('-'))
-      return {line.starts_with("-UNKNOWN") ? region::Outcome::unknown : region::Outcome::rejected, line, {}};
+      return {line.starts_with("-UNKNOWN") ? region::Outcome::unknown : region::Outcome::rejected,
+              line,
+              {},
+              lines.str()};
     if (!line.starts_with('*') && !line.starts_with('$'))
       reply.words.push_back(line.substr(line.starts_with(':') || line.starts_with('+') ? 1 : 0));
   }
@@ -28,32 +31,60 @@ struct RedisClient::Port {
   World& world;
   Prng dice;
   resp::Node node;
+  uint32_t machine = 0;          // The port is acting for this machine.
   uint64_t last_id = 1'000'000;  // The name of a connection has seven bytes.
 };
 
 struct RedisClient::Call : std::enable_shared_from_this<Call> {
-  Call(std::shared_ptr<Port> at, uint32_t to, OnRedisReply on_reply)
-      : port(std::move(at)), machine(to), then(std::move(on_reply)) {}
+  Call(std::shared_ptr<Port> at, uint32_t to, OnRedisReply on_reply, RequestRelay through)
+      : port(std::move(at)), machine(to), then(std::move(on_reply)), relay(std::move(through)) {}
+
+  void enter_port() {
+    port->machine = machine;
+    port->node.statistics->set_now(port->world.now());
+  }
 
   void forward() {
-    for (resp::Asked& one : std::exchange(asked, {}))
-      port->world.request(machine, std::move(one.request),
-                          std::bind_front(&Call::answer, shared_from_this(), one.slot, one.number),
-                          std::to_string(id));
+    for (resp::Asked& one : std::exchange(asked, {})) {
+      OnResponse done = std::bind_front(&Call::answer, shared_from_this(), one.slot, one.number);
+      if (relay)
+        relay(std::move(one.request), std::move(done), std::to_string(id));
+      else
+        port->world.request(machine, std::move(one.request), std::move(done), std::to_string(id));
+    }
     if (connection.idle()) std::exchange(then, {})(flatten_replies(connection.take_output()));
   }
 
   void answer(uint32_t slot, uint32_t number, const region::Response* response) {
     if (!then) return;
     if (response == nullptr) return std::exchange(then, {})({});
-    port->node.statistics->set_now(port->world.now());
+    enter_port();
     connection.answer(slot, number, region::Response(*response), asked);
     forward();
   }
 
+  void tick_later() {
+    if (then)
+      port->world.at(port->world.now() + Duration::seconds(1),
+                     std::bind_front(&Call::tick, shared_from_this()));
+  }
+
+  void tick() {
+    if (!then) return;
+    if (port->world.generation(machine) != generation) return std::exchange(then, {})({});
+    if (port->world.serves(machine)) {
+      enter_port();
+      connection.tick(port->world.now(), asked);
+      forward();
+    }
+    tick_later();
+  }
+
   std::shared_ptr<Port> port;
   uint32_t machine;
+  uint64_t generation = port->world.generation(machine);
   OnRedisReply then;
+  RequestRelay relay;
   uint64_t id = ++port->last_id;
   resp::Connection connection{id, {}, port->node, port->dice, {}};
   std::vector<resp::Asked> asked;
@@ -62,6 +93,9 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
 RedisClient::RedisClient(World& world) : port_(std::make_shared<Port>(world)) {
   port_->node.placement = world.topology().placement;
   port_->node.takes_transactions = port_->node.shares_reads = [] { return true; };
+  port_->node.commits_across_groups = [&world, &machine = port_->machine] {
+    return world.running(machine) && world.engine(machine).allows(region::Feature::commits_across_groups);
+  };
   port_->node.wall_us = [&world] { return static_cast<uint64_t>(world.now().ns / 1'000); };
 }
 
@@ -71,11 +105,12 @@ RedisClient::RedisClient(World& world, const topology::Region& region) : RedisCl
   port_->node.w = region.w;
 }
 
-void RedisClient::send(uint32_t machine, const Bytes& lines, OnRedisReply then) {
-  port_->node.statistics->set_now(port_->world.now());
-  const auto call = std::make_shared<Call>(port_, machine, std::move(then));
+void RedisClient::send(uint32_t machine, const Bytes& lines, OnRedisReply then, RequestRelay relay) {
+  const auto call = std::make_shared<Call>(port_, machine, std::move(then), std::move(relay));
+  call->enter_port();
   call->connection.receive(lines + "\n", call->asked);
   call->forward();
+  call->tick_later();
 }
 
 }  // namespace atolldb::sim

@@ -14,10 +14,13 @@ struct RedisReply {
   region::Outcome outcome = region::Outcome::unknown;
   Bytes error;
   std::vector<Bytes> words;  // All strings and numbers are listed in their order, without nesting and nulls.
+  Bytes bytes = {};          // The port has written these bytes. They are empty if the connection broke.
 
   bool is_done() const { return outcome == region::Outcome::done; }
 };
 using OnRedisReply = std::function<void(const RedisReply&)>;
+// Carries one request of the port to a node, in place of World::request().
+using RequestRelay = std::function<void(region::Request&&, OnResponse&&, BytesView connection)>;
 
 class RedisClient {
  public:
@@ -26,7 +29,7 @@ class RedisClient {
   RedisClient(World& world, const topology::Region& region);
 
   // Sends inline commands, and reports their replies as one. No value may begin like a line of the protocol.
-  void send(uint32_t machine, const Bytes& lines, OnRedisReply then);
+  void send(uint32_t machine, const Bytes& lines, OnRedisReply then, RequestRelay relay = {});
 
  private:
   struct Port;

@@ -3,6 +3,8 @@
 #include <catch2/catch.hpp>
 #include <string>
 
+#include "tests/sim/commit/runs.h"
+#include "tests/sim/commit/serial_order.h"
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/count_runs.h"
 #include "tests/sim/disaster_runs.h"
@@ -40,6 +42,33 @@ TEST_CASE("moves between sets: a member is held, it is taken once and never lost
   const uint64_t seed = GENERATE(1, 2, 3);
   INFO(name << ", seed " << seed);
   CHECK(run_move(name, seed).value_or("") == "");
+}
+
+TEST_CASE("two phases: a transaction stops between its steps, all groups commit or none does", "[sim]") {
+  const std::string name = GENERATE(from_range(two_phase_runs()));
+  const uint64_t seed = GENERATE(1, 2);
+  INFO(name << ", seed " << seed);
+  CHECK(run_two_phases(name, seed).value_or("") == "");
+}
+
+TEST_CASE("serial order: a reader follows a writer of two lists, only a whole view is accepted", "[sim]") {
+  using region::Outcome;
+  const auto accepts = [](Outcome outcome, std::vector<Bytes> first, std::vector<Bytes> second) {
+    const std::vector<ListTransaction> history{{"w", Instant{1}, Instant{2}, outcome, {"a", "b"}},
+                                               {"r",
+                                                Instant{3},
+                                                Instant{4},
+                                                Outcome::done,
+                                                {},
+                                                {{"a", std::move(first)}, {"b", std::move(second)}}}};
+    return !find_anomaly(history);
+  };
+  CHECK(accepts(Outcome::done, {"w"}, {"w"}));
+  CHECK(accepts(Outcome::unknown, {}, {}));
+  CHECK_FALSE(accepts(Outcome::done, {}, {}));
+  CHECK_FALSE(accepts(Outcome::unknown, {"w"}, {}));
+  CHECK_FALSE(accepts(Outcome::rejected, {"w"}, {"w"}));
+  CHECK_FALSE(accepts(Outcome::done, {"w", "w"}, {"w"}));
 }
 
 TEST_CASE("requests on several keys: they are isolated, and all of them end (G15)", "[sim]") {

@@ -11,6 +11,7 @@
 #include "tests/sim/checkers/starvation.h"
 #include "tests/sim/clock_jumps.h"
 #include "tests/sim/clock_operator.h"
+#include "tests/sim/commit/story.h"
 #include "tests/sim/driver.h"
 #include "tests/sim/extent_story.h"
 #include "tests/sim/feed_story.h"
@@ -71,6 +72,7 @@ class Runner {
     if (plan_.backup) backup_.emplace(world_, plan_);
     const auto judge_streams = plan_.streams ? begin_stream_story(world_, plan_, faults_) : nullptr;
     const auto judge_extents = plan_.has_extents ? begin_extent_story(world_, plan_, faults_) : nullptr;
+    const auto judge_commits = plan_.has_commits ? begin_commit_story(world_, plan_, faults_) : nullptr;
     const auto judge_feed =
         plan_.world.feed_bytes_max > 0 ? begin_feed_story(world_, plan_, faults_) : nullptr;
     const auto judge_caches = plan_.has_caches ? begin_cache_story(world_, plan_) : nullptr;
@@ -87,6 +89,7 @@ class Runner {
     if (judge_users) add_verdict(judge_users());
     if (judge_streams) add_verdict(judge_streams());
     if (judge_extents) add_verdict(judge_extents());
+    if (judge_commits) add_verdict(judge_commits());
     if (judge_fences) add_verdict(judge_fences());
     if (judge_feed)
       for (Verdict& verdict : judge_feed()) add_verdict(std::move(verdict));
@@ -190,7 +193,8 @@ class Runner {
     const bool has_only_expiring =
         std::ranges::all_of(expiring_, [](const Operation& o) { return expires_soon(o.key); }) &&
         expiring_.size() == result_.history.size() && !plan_.backup && !plan_.streams && !plan_.has_extents &&
-        plan_.world.databases.empty() && !plan_.has_caches && plan_.world.feed_bytes_max == 0;
+        plan_.world.databases.empty() && !plan_.has_caches && !plan_.has_commits &&
+        plan_.world.feed_bytes_max == 0;
     const auto look = [&] {
       left_behind_.clear();
       for (uint32_t i = 0; i < world_.machines(); ++i)

@@ -136,10 +136,11 @@ void read_cluster(const Section& section, Scenario& out) {
 void read_run(const Section& section, Scenario& out) {
   section.allow({"seconds", "operations_per_second", "clients_per_region", "moving_percent",
                  "local_reads_percent", "sessions_percent", "weak_percent", "backup", "streams", "extents",
-                 "feed", "caches", "old_clients_percent"});
+                 "commits", "feed", "caches", "old_clients_percent"});
   out.backup = section.flag("backup").value_or(out.backup);
   out.caches = section.flag("caches").value_or(out.caches);
   out.feed = section.flag("feed").value_or(out.feed);
+  out.commits = section.flag("commits").value_or(out.commits);
   out.extents = section.flag("extents").value_or(out.extents);
   out.streams = section.flag("streams").value_or(out.streams);
   span(section, "seconds", 1, 100'000, out.seconds);

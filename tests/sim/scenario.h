@@ -88,6 +88,7 @@ struct Scenario {
   bool backup = false;             // the story of backup_story.h runs beside the loads
   bool extents = false;            // The clients of extent_story.h and fence_story.h run, too.
   bool caches = false;             // The clients and faults of cache_story.h run beside the loads.
+  bool commits = false;            // The clients of commit/story.h run beside the loads.
   bool streams = false;            // The clients of stream_story.h run beside the loads.
   bool feed = false;               // The writers and readers of feed_story.h run beside the loads.
   // This share of the clients are programs of releases 0.3 and 0.4, which do not guard their writes (rule

@@ -168,6 +168,7 @@ class Swarm {
 Plan draw_swarm(uint64_t seed) {
   Plan plan = Swarm(seed).draw(true);
   if (Prng(seed ^ 0x66656e6365).chance(3, 4)) plan_fence_story(plan);
+  plan.has_commits = Prng(seed ^ 0x636f6d6d6974).chance(1, 2);
   return plan;
 }
 

@@ -50,6 +50,9 @@ void Settler::on_response(uint64_t id, const Response& response) {
   task.has_failed = task.has_failed || response.outcome != Outcome::done;
   if (task.stage == Stage::applying)
     send_applies(id, task);
+  else if (task.stage == Stage::inquiring && !task.has_failed && !response.found &&
+           canary("abort_unconfirmed"))
+    send(id, task, Stage::ending, abort, home);
   else if (task.stage == Stage::inquiring && !task.has_failed)
     response.found || canary("missing_decision_commits") ? send(id, task, Stage::ending, apply, home)
                                                          : send(id, task, Stage::confirming, inquire, home);

@@ -111,7 +111,7 @@ void CommitRecords::lock(OpenRecord& entry, std::shared_ptr<KeyClaim> claim, con
   entry.claim->blocks_reads = true;
   entry.claim->set_state(KeyClaim::State::prepared);
   entry.reserved = reserved_dot_of(record_dot);
-  term_.reserved_dots.insert(entry.reserved);
+  if (!canary("watermark_passes_prepared")) term_.reserved_dots.insert(entry.reserved);
 }
 
 // -- Following the stored records

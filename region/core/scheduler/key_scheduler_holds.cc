@@ -79,7 +79,8 @@ void KeyScheduler::grant_lock(Finished& part, const KeyBatch& open) {
   const Request& request = part.waiter.request;
   Bytes name(name_of_transaction(request));
   name.resize(continues_commit(request) ? kLockNameBytes : kTransactionIdBytes);
-  if (name.size() < kLockNameBytes) append_big_endian(name, term_.work.prng.next() | 1);
+  if (name.size() < kLockNameBytes)
+    append_big_endian(name, (canary("grants_are_equal") ? 0 : term_.work.prng.next()) | 1);
   const bool has_writes = open.batch.draft().has_writes();
   const LockState state{name.substr(kTransactionIdBytes), has_writes ? 1 + open.batch.memory_bytes() : 0,
                         open.batch.reply_bytes()};

@@ -1,0 +1,378 @@
+#include "tests/sim/commit/runs.h"
+
+#include <algorithm>
+#include <map>
+
+#include "crdt/base/transaction_records.h"
+#include "region/request/request_commit.h"
+#include "tests/sim/commit/story.h"
+#include "tests/sim/redis_client.h"
+#include "tests/sim/stage.h"
+
+namespace atolldb::sim {
+namespace {
+
+using region::Request;
+
+constexpr const char* kPreparedValue = "prepared-value";
+
+// A client's commands, whose requests a run can hold back.
+struct HeldCall {
+  struct Held {
+    Request request;
+    OnResponse done;
+  };
+  std::function<bool(const Request&)> holds;
+  uint32_t machine = 0;
+  std::vector<Request> seen = {};
+  std::vector<Held> held = {};
+  std::optional<RedisReply> reply = {};
+
+  bool has_reply(const std::vector<Bytes>& last_words) const {
+    return reply && reply->is_done() && reply->words.size() >= last_words.size() &&
+           std::equal(last_words.rbegin(), last_words.rend(), reply->words.rbegin());
+  }
+};
+
+// The first region has three nodes. The keys `prepared` and `deciding` lie in partitions with different
+// coordinators, and clients use the third node.
+class TwoPhaseStage : public Stage {
+ public:
+  using Call = std::shared_ptr<HeldCall>;
+
+  explicit TwoPhaseStage(uint64_t seed, uint32_t regions = 1, bool folds = false)
+      : Stage(two_phase_options(seed, regions, folds)), redis_(world) {
+    prepared_at = set(0, prepared, "old");
+    for (int number = 0; deciding.empty() || deciding_at == prepared_at; ++number) {
+      expect(number < 100, "one node coordinates all partitions");
+      deciding = "deciding" + std::to_string(number);
+      deciding_at = set(0, deciding, "old");
+    }
+    client_at = 3 - prepared_at - deciding_at;
+    run_ms(1'000);
+  }
+
+  void run_ms(int64_t ms) { world.run_for(Duration::millis(ms)); }
+
+  // Returns when the port has replied, or when a tenth of a second has passed.
+  Call start(uint32_t machine, const Bytes& lines, std::function<bool(const Request&)> holds = {}) {
+    const auto call = std::make_shared<HeldCall>(HeldCall{std::move(holds), machine});
+    calls_.push_back(call);
+    const auto relay = [this, at = call.get()](Request&& request, OnResponse&& done, BytesView) {
+      at->seen.push_back(request);
+      if (at->holds && at->holds(request)) return at->held.push_back({std::move(request), std::move(done)});
+      world.request(at->machine, std::move(request), std::move(done));
+    };
+    redis_.send(
+        machine, lines, [at = call.get()](const RedisReply& reply) { at->reply = reply; }, relay);
+    world.run_until([&] { return call->reply.has_value(); }, Duration::millis(100), Duration::millis(1));
+    return call;
+  }
+  void release(const Call& call) {
+    call->holds = nullptr;
+    for (HeldCall::Held& one : std::exchange(call->held, {}))
+      world.request(call->machine, std::move(one.request), std::move(one.done));
+  }
+  void await(const Call& call) {
+    expect(
+        world.run_until([&] { return call->reply.has_value(); }, Duration::seconds(20), Duration::millis(1)),
+        "a command gets no reply");
+  }
+  Bytes ask(uint32_t machine, const Bytes& line) {
+    const Call call = start(machine, line);
+    await(call);
+    expect(call->reply->is_done(), line + " has failed: " + call->reply->error);
+    return call->reply->words.empty() ? "" : call->reply->words.back();
+  }
+
+  static bool is_last_of(const Request& request, const Bytes& key) {
+    return region::is_transaction(request.op) && request.key.bytes() == key && !region::stays_open(request);
+  }
+  // Returns once `command` is prepared. The decision is held back, and its lock is renewed.
+  Call prepare(const Bytes& command) {
+    const Call call = start(client_at, "MULTI\n" + command + "\nSET " + deciding + " " + decided_ + "\nEXEC",
+                            [this](const Request& request) { return is_last_of(request, deciding); });
+    expect(call->held.size() == 1, "the transaction does not come to its decision");
+    return call;
+  }
+  Call prepare() { return prepare("SET " + prepared + " " + kPreparedValue); }
+  void decide(const Call& call) {
+    release(call);
+    await(call);
+    expect(call->reply->is_done(), "the transaction has failed: " + call->reply->error);
+  }
+  // The prepared group does not hear of the decision before it inquires.
+  void lose_applies(const Call& call) {
+    const Bytes id(region::name_of_transaction(call->seen.front()).substr(0, kTransactionIdBytes));
+    world.network().loses = [this, id](uint32_t from, uint32_t to, BytesView frame) {
+      return from == deciding_at && to == prepared_at && frame.find(id) != BytesView::npos;
+    };
+  }
+  void await_failover(const Bytes& key_of_partition) {
+    const auto serves = [&] {
+      return start(client_at, "GET {" + key_of_partition + "}other")->has_reply({});
+    };
+    expect(world.run_until(serves, Duration::seconds(10)), "nobody takes over");
+  }
+
+  void settle() {
+    world.network().loses = nullptr;
+    for (uint32_t machine = 0; machine < world.machines(); ++machine)
+      if (!world.running(machine)) world.start(machine);
+    const auto is_clean = [this] {
+      for (uint32_t machine = 0; machine < world.machines(); ++machine)
+        if (stores_transaction_record(world, machine)) return false;
+      return world.serving() && world.converged();
+    };
+    expect(wait(is_clean, Duration::seconds(30)), "records are left, or the replicas differ");
+  }
+  void expect_outcome(bool has_committed, const Bytes& value = kPreparedValue) {
+    settle();
+    for (const uint32_t machine : {client_at, world.machines() - 1}) {
+      expect(ask(machine, "GET " + deciding) == (has_committed ? decided_ : "old"),
+             "the deciding group has the wrong outcome");
+      expect(ask(machine, "GET " + prepared) == (has_committed ? value : "old"),
+             "the prepared group has another outcome than the deciding group");
+    }
+  }
+
+  const Bytes prepared = "prepared";
+  Bytes deciding;
+  uint32_t prepared_at = 0, deciding_at = 0, client_at = 0;
+
+ private:
+  static WorldOptions two_phase_options(uint64_t seed, uint32_t regions, bool folds) {
+    WorldOptions out = Stage::options(seed, regions, 3);
+    out.partitions = 3;
+    out.by_slots = true;
+    if (folds) out.folds = kFastFolds;
+    return out;
+  }
+
+  const Bytes decided_ = Bytes(20'000, 'd');  // The largest update decides.
+  RedisClient redis_;
+  std::vector<Call> calls_;
+};
+
+void failover_keeps_lock(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  s.world.kill(s.prepared_at, false);
+  s.await_failover(s.prepared);
+  const auto rival = s.start(s.client_at, "APPEND " + s.prepared + " +");
+  expect(!rival->reply, "a write passes a prepared update after a failover");
+  s.decide(transaction);
+  s.expect_outcome(true, kPreparedValue + Bytes("+"));
+}
+
+void decision_comes_late(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  s.run_ms(5'000);
+  s.decide(transaction);
+  s.expect_outcome(true);
+}
+
+void client_vanishes(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  s.prepare()->holds = [](const Request&) { return true; };
+  s.expect_outcome(false);
+}
+
+void other_region_writes_meanwhile(uint64_t seed) {
+  TwoPhaseStage s(seed, 2);
+  const auto transaction = s.prepare();
+  s.set(3, s.prepared, "concurrent");
+  s.run_ms(1'000);
+  s.decide(transaction);
+  s.settle();
+  for (uint32_t machine = 0; machine < s.world.machines(); ++machine)
+    expect(nlohmann::json::parse(s.world.ask(machine, region::Op::inspect, s.prepared))["conflicts"] != 0,
+           s.world.name(machine) + " does not list the conflict with a prepared update");
+}
+
+// The coordinator applies the update, and loses its disk before any other replica has that update.
+void apply_is_lost(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  s.world.network().loses = [](uint32_t, uint32_t, BytesView frame) {
+    return frame.find(kPreparedValue) != BytesView::npos;
+  };
+  s.decide(transaction);
+  s.run_ms(50);
+  s.world.kill(s.prepared_at, false);
+  s.world.network().loses = nullptr;
+  s.run_ms(5'000);
+  s.world.wipe(s.prepared_at);
+  s.expect_outcome(true);
+}
+
+void read_follows_decision(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  s.lose_applies(transaction);
+  s.decide(transaction);
+  expect(s.ask(s.client_at, "GET " + s.prepared) == kPreparedValue,
+         "a read misses an acknowledged transaction");
+}
+
+void listing_follows_decision(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare("DEL " + s.prepared);
+  s.lose_applies(transaction);
+  s.decide(transaction);
+  expect(s.ask(s.client_at, "KEYS prep*").empty(), "a listing misses an acknowledged transaction");
+}
+
+// The transaction precedes the SET, whose key it has read. The GET follows that SET in real time.
+void read_follows_released_group(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction =
+      s.start(s.client_at, "MULTI\nSET " + s.prepared + " new\nGET " + s.deciding + "\nEXEC",
+              [&s](const Request& request) { return s.is_last_of(request, s.prepared); });
+  s.ask(s.client_at, "SET " + s.deciding + " later");
+  const auto read = s.start(s.client_at, "GET " + s.prepared);
+  s.decide(transaction);
+  s.await(read);
+  expect(transaction->has_reply({"old"}) && read->has_reply({"new"}),
+         "a read misses a transaction that precedes an earlier write");
+}
+
+// Each transaction has one of the two locks when it asks for the other lock.
+void locks_cross(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const Bytes lines = "MULTI\nAPPEND " + s.prepared + " +\nAPPEND " + s.deciding + " +\nEXEC";
+  std::vector<TwoPhaseStage::Call> calls;
+  for (const Bytes& late : {s.prepared, s.deciding})
+    calls.push_back(
+        s.start(s.client_at, lines, [late](const Request& asked) { return asked.key.bytes() == late; }));
+  for (const auto& call : calls) s.release(call);
+  s.run_ms(500);
+  for (const auto& call : calls)
+    expect(call->has_reply({"4", "4"}) || call->has_reply({"5", "5"}),
+           "two transactions wait for each other");
+}
+
+void disks_fill_after_decision(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  s.lose_applies(transaction);
+  s.decide(transaction);
+  for (uint32_t machine = 0; machine < s.world.machines(); ++machine)
+    s.world.disk(machine).capacity_bytes = s.world.disk(machine).used_bytes();
+  const Bytes filler = "SET {" + s.prepared + "}filler " + Bytes(60'000, 'f');
+  for (int count = 0; s.start(s.client_at, filler)->has_reply({"OK"}); ++count)
+    expect(count < 200, "the disks do not fill up");
+  expect(s.ask(s.client_at, "GET " + s.prepared) == kPreparedValue, "a full disk keeps a decided update out");
+}
+
+// The process that has reserved the dot ends, and the replicas would soon fold its updates.
+void fold_meets_prepared(uint64_t seed) {
+  TwoPhaseStage s(seed, 1, true);
+  const auto transaction = s.prepare();
+  s.world.kill(s.prepared_at, false);
+  s.world.start(s.prepared_at);
+  s.run_ms(20'000);
+  s.decide(transaction);
+  s.expect_outcome(true);
+}
+
+void reply_of_decision_is_lost(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  s.lose_applies(transaction);
+  OnResponse& done = transaction->held.front().done;
+  done = [port = done](const region::Response*) {
+    const region::Response lost{.outcome = region::Outcome::unknown, .code = Errc::timeout};
+    port(&lost);
+  };
+  s.release(transaction);
+  s.await(transaction);
+  s.expect_outcome(true);
+}
+
+// The lock ends, and the prepared group aborts. A late copy of the first request then takes the lock again.
+void lock_is_taken_twice(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  transaction->holds = [](const Request&) { return true; };
+  s.expect_outcome(false);
+  const auto is_first = [&s](const Request& request) { return request.key.bytes() == s.deciding; };
+  s.call(s.client_at, Request(*std::ranges::find_if(transaction->seen, is_first)));
+  transaction->held.resize(1);
+  s.decide(transaction);
+  s.expect_outcome(true);
+}
+
+// The key's TTL ends while the update that removes the TTL is prepared.
+void ttl_ends_while_prepared(uint64_t seed) {
+  TwoPhaseStage s(seed, 2);
+  s.ask(s.client_at, "PEXPIRE " + s.prepared + " 2000");
+  const auto transaction = s.prepare("PERSIST " + s.prepared);
+  s.run_ms(90'000);
+  s.decide(transaction);
+  s.expect_outcome(true, "old");
+}
+
+// The first coordinator's inquiry is delayed until its successor has applied the update, and the decision is
+// forgotten. That coordinator is paused meanwhile, so it does not know that it has a successor.
+void deposed_coordinator_inquires(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  const Bytes id(region::name_of_transaction(transaction->seen.front()).substr(0, kTransactionIdBytes));
+  Bytes inquiry;
+  s.world.network().loses = [&](uint32_t from, uint32_t to, BytesView frame) {
+    if (from == s.prepared_at && to == s.deciding_at && frame.find(id) != BytesView::npos) inquiry = frame;
+    return !inquiry.empty() && (from == s.prepared_at || to == s.prepared_at);
+  };
+  expect(s.world.run_until([&] { return !inquiry.empty(); }, Duration::seconds(2), Duration::millis(1)),
+         "the prepared group does not inquire");
+  s.world.pause(s.prepared_at);
+  s.await_failover(s.prepared);
+  s.decide(transaction);
+  s.run_ms(20);
+  s.world.network().loses = [&](uint32_t from, uint32_t to, BytesView frame) {
+    return (from == s.prepared_at && frame != inquiry) || (to == s.prepared_at && from != s.deciding_at);
+  };
+  s.world.resume(s.prepared_at);
+  s.send(s.prepared_at, s.deciding_at, inquiry);
+  s.run_ms(20);
+  s.expect_outcome(true);
+  expect(s.holders(s.prepared, kPreparedValue) == 3, "a deposed coordinator has aborted a committed update");
+}
+
+const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases() {
+  static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
+      {"two phases: failover", failover_keeps_lock},
+      {"two phases: late decision", decision_comes_late},
+      {"two phases: lost client", client_vanishes},
+      {"two phases: other region", other_region_writes_meanwhile},
+      {"two phases: lost apply", apply_is_lost},
+      {"two phases: read", read_follows_decision},
+      {"two phases: listing", listing_follows_decision},
+      {"two phases: released group", read_follows_released_group},
+      {"two phases: crossed locks", locks_cross},
+      {"two phases: full disks", disks_fill_after_decision},
+      {"two phases: fold", fold_meets_prepared},
+      {"two phases: lost reply", reply_of_decision_is_lost},
+      {"two phases: second lock", lock_is_taken_twice},
+      {"two phases: TTL", ttl_ends_while_prepared},
+      {"two phases: deposed", deposed_coordinator_inquires}};
+  return runs;
+}
+
+}  // namespace
+
+std::vector<std::string> two_phase_runs() {
+  std::vector<std::string> names;
+  for (const auto& [name, run] : runs_of_two_phases()) names.push_back(name);
+  return names;
+}
+
+std::optional<std::string> run_two_phases(std::string_view name, uint64_t seed) {
+  const auto run = runs_of_two_phases().find(name);
+  ensure(run != runs_of_two_phases().end(), "a scripted run has one of the listed names");
+  return what_fails([&] { run->second(seed); });
+}
+
+}  // namespace atolldb::sim
