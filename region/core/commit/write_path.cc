@@ -16,6 +16,7 @@
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/types/zsets/zsets.h"
+#include "region/core/commit/follows_expiry.h"
 #include "region/core/commit/retries.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/grant_list.h"
@@ -44,13 +45,6 @@ constexpr const char* kReplicasFull =
 // This limits the rows of a single write that cannot run as a large removal.
 constexpr size_t kPartsMax = 300'000;
 constexpr size_t kUncommittedOfKeyMax = 16'384;
-
-bool follows_expiry(const crdt::Delta& delta) {
-  return delta.any_part([](const crdt::Part& part) {
-    return std::ranges::any_of(part.live,
-                               [](const crdt::Live& l) { return l.renewed_ms != 0 || !l.earlier.empty(); });
-  });
-}
 
 bool writes_stream(const crdt::Delta& delta) {
   return delta.any_part([](const crdt::Part& part) { return type_of(part.name.tag) == crdt::Type::stream; });

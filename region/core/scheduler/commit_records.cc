@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/transaction_records.h"
+#include "region/core/commit/follows_expiry.h"
 #include "region/core/operations/grant_list.h"
 #include "region/core/scheduler/group_draft.h"
 #include "region/request/limit_errors.h"
@@ -231,13 +232,17 @@ void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant de
                               waits_.locks().is_locked_by(request.key, transaction_id_in(*key));
   if (may_get_record || !term_.verdicts.all_held() || is_changing(*key))
     return reply({Errc::busy, kRecordIsChanging});
+  // The reply waits for the record's uncommitted updates, among which is any earlier apply.
+  const auto answer = [&](bool found) {
+    reads_.answer({.op = Op::settle, .key = *key, .r = request.r}, to, deadline, {.found = found});
+  };
+  // A decision names all groups of its transaction, so reading it for each of them would take quadratic time.
+  if (const auto at = entries_.find(*key); action == inquire && at != entries_.end() && !at->second.claim)
+    return answer(true);
   const std::optional<StoredRecord> stored = read_record(term_.node, term_.partition, *key);
   if (term_.is_damaged()) return reply({Errc::unavailable, kBeingRepaired});
   if (!stored) erase(*key);
-  // The reply waits for the record's uncommitted updates, among which is any earlier apply.
-  if (action == inquire || (action == apply && !stored))
-    return reads_.answer({.op = Op::settle, .key = *key, .r = request.r}, to, deadline,
-                         {.found = stored.has_value()});
+  if (action == inquire || (action == apply && !stored)) return answer(stored.has_value());
   if (!stored || stored->record.is_decision() != (action == forget)) return reply(ok());
   if (action != apply)
     return reply(remove(*key, stored->dot, stored->chunks,
@@ -255,8 +260,11 @@ Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored, Pe
   const Result<crdt::Delta> update = term_.partition.decode(bytes);
   if (!update) return update.error();
   const auto at = entries_.find(key);
-  // Replicas look for conflicts only in the updates that may have missed another update.
-  const bool has_seen_all = at != entries_.end() && at->second.syncs == term_.syncs &&
+  // Replicas look for conflicts only in the updates that may have missed another update, or an expired value.
+  const bool may_miss_expired = term_.partition.data().dated() &&
+                                (update->omitted > 0 || follows_expiry(*update)) &&
+                                !canary("prepared_update_hides_expired");
+  const bool has_seen_all = !may_miss_expired && at != entries_.end() && at->second.syncs == term_.syncs &&
                             (!at->second.claim->has_met_arrival || canary("prepared_update_stays_fresh"));
   const Epoch epoch = has_seen_all || !term_.epoch.made(update->dot()) ? Epoch() : kLoneEpoch;
   const Update entering{update->key, update->dot(), {term_.next_stamp(), {}, bytes, epoch}, &*update};

@@ -16,7 +16,8 @@ struct ParsedReply {
   std::vector<Bytes> strings() const {
     std::vector<Bytes> all;
     if (type != '*' && !is_null) all.push_back(text);
-    for (const ParsedReply& item : items) all.push_back(item.text);
+    for (const ParsedReply& item : items)
+      if (!item.is_null) all.push_back(item.text);
     return all;
   }
 };

@@ -27,6 +27,7 @@ struct HeldCall {
   std::vector<Request> seen = {};
   std::vector<Held> held = {};
   std::optional<RedisReply> reply = {};
+  bool is_alive = true;  // The client's node still renews its locks.
 
   bool has_reply(const std::vector<Bytes>& last_words) const {
     return reply && reply->is_done() && reply->words.size() >= last_words.size() &&
@@ -93,7 +94,13 @@ class TwoPhaseStage : public Stage {
     const Call call = start(client_at, "MULTI\n" + command + "\nSET " + deciding + " " + decided_ + "\nEXEC",
                             [this](const Request& request) { return is_last_of(request, deciding); });
     expect(call->held.size() == 1, "the transaction does not come to its decision");
+    renew_while_held(call);
     return call;
+  }
+  // The client's node stalls, so its locks expire.
+  static void stall(const Call& call) {
+    call->is_alive = false;
+    call->holds = [](const Request&) { return true; };
   }
   Call prepare() { return prepare("SET " + prepared + " " + kPreparedValue); }
   void decide(const Call& call) {
@@ -136,11 +143,31 @@ class TwoPhaseStage : public Stage {
     }
   }
 
+  void expect_listed_conflict(const Bytes& key) {
+    settle();
+    for (uint32_t machine = 0; machine < world.machines(); ++machine)
+      expect(nlohmann::json::parse(world.ask(machine, region::Op::inspect, key))["conflicts"] != 0,
+             world.name(machine) + " does not list the conflict with a prepared update");
+  }
+
   const Bytes prepared = "prepared";
   Bytes deciding;
   uint32_t prepared_at = 0, deciding_at = 0, client_at = 0;
 
  private:
+  // The port regards a held request as sent, and no longer renews the lock of its group.
+  void renew_while_held(const Call& call) {
+    if (call->held.empty() || !call->is_alive) return;
+    Request renewal = call->held.front().request;
+    const Bytes lock_name(region::name_of_transaction(renewal));
+    region::set_commit_step(renewal, lock_name, {});
+    region::arg::PartsBefore::set(renewal, 0);
+    set_flag(renewal, region::TransactionFlag::uncommitted);
+    set_flag(renewal, region::TransactionFlag::stays_open);
+    world.request(call->machine, std::move(renewal), [](const region::Response*) {});
+    world.at(world.now() + Duration::millis(500), [this, call] { renew_while_held(call); });
+  }
+
   static WorldOptions two_phase_options(uint64_t seed, uint32_t regions, bool folds) {
     WorldOptions out = Stage::options(seed, regions, 3);
     out.partitions = 3;
@@ -175,7 +202,7 @@ void decision_comes_late(uint64_t seed) {
 
 void client_vanishes(uint64_t seed) {
   TwoPhaseStage s(seed);
-  s.prepare()->holds = [](const Request&) { return true; };
+  s.stall(s.prepare());
   s.expect_outcome(false);
 }
 
@@ -185,10 +212,22 @@ void other_region_writes_meanwhile(uint64_t seed) {
   s.set(3, s.prepared, "concurrent");
   s.run_ms(1'000);
   s.decide(transaction);
-  s.settle();
-  for (uint32_t machine = 0; machine < s.world.machines(); ++machine)
-    expect(nlohmann::json::parse(s.world.ask(machine, region::Op::inspect, s.prepared))["conflicts"] != 0,
-           s.world.name(machine) + " does not list the conflict with a prepared update");
+  s.expect_listed_conflict(s.prepared);
+}
+
+// The prepared update replaces a hash that has expired, and whose TTL another region has extended.
+void expired_value_returns(uint64_t seed) {
+  TwoPhaseStage s(seed, 2);
+  const Bytes hash = "{" + s.prepared + "}hash";
+  s.ask(s.client_at, "HSET " + hash + " f 1\nPEXPIRE " + hash + " 3000\nHSET source f 2");
+  s.run_ms(1'000);
+  for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
+  s.ask(3, "EXPIRE " + hash + " 3600");
+  s.run_ms(3'000);
+  s.decide(s.prepare("RENAMENX source " + hash));
+  s.run_ms(100);
+  for (uint32_t link = 0; link < 9; ++link) s.world.join(link / 3, 3 + link % 3);
+  s.expect_listed_conflict(hash);
 }
 
 // The coordinator applies the update, and loses its disk before any other replica has that update.
@@ -295,7 +334,7 @@ void reply_of_decision_is_lost(uint64_t seed) {
 void lock_is_taken_twice(uint64_t seed) {
   TwoPhaseStage s(seed);
   const auto transaction = s.prepare();
-  transaction->holds = [](const Request&) { return true; };
+  s.stall(transaction);
   s.expect_outcome(false);
   const auto is_first = [&s](const Request& request) { return request.key.bytes() == s.deciding; };
   s.call(s.client_at, Request(*std::ranges::find_if(transaction->seen, is_first)));
@@ -347,6 +386,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: late decision", decision_comes_late},
       {"two phases: lost client", client_vanishes},
       {"two phases: other region", other_region_writes_meanwhile},
+      {"two phases: expired value", expired_value_returns},
       {"two phases: lost apply", apply_is_lost},
       {"two phases: read", read_follows_decision},
       {"two phases: listing", listing_follows_decision},

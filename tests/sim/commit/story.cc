@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <array>
 #include <deque>
+#include <iterator>
 #include <map>
 #include <set>
+#include <sstream>
 
 #include "crdt/base/transaction_records.h"
 #include "region/core/replica/transaction_record.h"
@@ -72,7 +74,12 @@ class CommitStory {
   static Key named(const Bytes& name, uint64_t number, uint8_t database = 0) {
     return Key(kPrefix + name + std::to_string(number), database);
   }
-  static Key list(uint64_t number) { return named("list", number, number == 0 ? kOtherDatabase : 0); }
+  // The last list is a string of one region, because GET and MGET have paths of their own.
+  static Key list(uint32_t at, uint64_t number) {
+    return named(number + 1 == kLists ? "list-text-" + prefix_of(at) : "list", number,
+                 number == 0 ? kOtherDatabase : 0);
+  }
+  static bool is_text(BytesView key) { return key.find("-text-") != BytesView::npos; }
   static Key account(uint64_t number) { return named("account", number, number == 0 ? kOtherDatabase : 0); }
   static Key large_value(uint32_t at, uint64_t number) { return named("large" + prefix_of(at), number); }
   // Concurrent pops and renames of two regions would double tokens, so only the sets of SMOVE are shared.
@@ -106,13 +113,14 @@ class CommitStory {
     if (faults_.absent(at) || world_.now() > plan_.ends) return;
     Sent& sent = begin(at);
     RedisBatch batch;
-    const uint64_t kind = dice_.below(16);
+    const uint64_t kind = dice_.below(17);
     if (kind < 7) write_several(batch, sent, at);
-    if (kind == 7) read_several(batch);
+    if (kind == 7) read_several(batch, at);
     if (kind == 8) audit(batch, sent, at);
-    if (kind == 9) append(batch, sent, list(dice_.below(kLists)));
-    if (kind == 10 || kind == 11) read_list(batch, list(dice_.below(kLists)));
-    if (kind >= 12) move_token(batch, at);
+    if (kind == 9) append(batch, sent, list(at, dice_.below(kLists)));
+    if (kind == 10 || kind == 11) read_list(batch, list(at, dice_.below(kLists)));
+    if (kind == 12) batch.add_read("MGET", list(at, kLists - 1), {named("absent", 0).bytes()});
+    if (kind > 12) move_token(batch, at);
     send(at, sent, std::move(batch), [=, this] {
       if (further_steps > 0 && dice_.chance(1, 2))
         world_.at(world_.now() + Duration::micros(1), [=, this] { step(at, further_steps - 1); });
@@ -124,9 +132,12 @@ class CommitStory {
     return sent_[at].emplace_back(Sent{{name, world_.now(), world_.now()}});
   }
 
-  static void read_list(RedisBatch& batch, const Key& key) { batch.add_read("LRANGE", key, {"0", "-1"}); }
+  static void read_list(RedisBatch& batch, const Key& key) {
+    is_text(key.bytes()) ? batch.add_read("GET", key) : batch.add_read("LRANGE", key, {"0", "-1"});
+  }
   static void append(RedisBatch& batch, Sent& sent, const Key& key) {
-    batch.add("RPUSH", key, {sent.lists.name});
+    is_text(key.bytes()) ? batch.add("APPEND", key, {sent.lists.name + " "})
+                         : batch.add("RPUSH", key, {sent.lists.name});
     sent.lists.appended_to.push_back(key.bytes());
   }
   void give_long_ttl(RedisBatch& batch, const Key& key) {
@@ -134,24 +145,24 @@ class CommitStory {
       batch.add("PEXPIRE", key, {std::to_string(1'000'000'000 + dice_.below(999))});
   }
 
-  void read_several(RedisBatch& batch) {
+  void read_several(RedisBatch& batch, uint32_t at) {
     batch.begin_transaction();
-    for (const uint64_t number : some_of(kLists, 2 + dice_.below(2))) read_list(batch, list(number));
+    for (const uint64_t number : some_of(kLists, 2 + dice_.below(2))) read_list(batch, list(at, number));
   }
 
   // The first list is always written. The last list may be watched, and is then read before MULTI.
   void write_several(RedisBatch& batch, Sent& sent, uint32_t at) {
     std::vector<uint64_t> numbers = some_of(kLists, 2 + dice_.below(2));
     if (dice_.chance(1, 4)) {
-      batch.add("WATCH", list(numbers.back()));
-      read_list(batch, list(numbers.back()));
+      batch.add("WATCH", list(at, numbers.back()));
+      read_list(batch, list(at, numbers.back()));
       if (dice_.chance(2, 3)) numbers.pop_back();
     }
     batch.begin_transaction();
     for (const uint64_t number : numbers)
-      number == numbers.front() || dice_.chance(3, 5) ? append(batch, sent, list(number))
-                                                      : read_list(batch, list(number));
-    if (dice_.chance(1, 6)) give_long_ttl(batch, list(numbers.front()));
+      number == numbers.front() || dice_.chance(3, 5) ? append(batch, sent, list(at, number))
+                                                      : read_list(batch, list(at, number));
+    if (dice_.chance(1, 6)) give_long_ttl(batch, list(at, numbers.front()));
     if (dice_.chance(1, 6))
       batch.add("SET", named("brief", 0), {sent.lists.name, "PX", std::to_string(1 + dice_.below(3'000))});
     if (dice_.chance(1, 3)) transfer(batch, sent, at);
@@ -212,8 +223,8 @@ class CommitStory {
     sent.is_audit = true;
     batch.begin_transaction();
     for (uint64_t number = 0; number < kLists; ++number) {
-      if (locks_for_writes) append(batch, sent, list(number));
-      read_list(batch, list(number));
+      if (locks_for_writes) append(batch, sent, list(at, number));
+      read_list(batch, list(at, number));
     }
     for (uint64_t number = 0; number < kAccounts; ++number) batch.add_read("GET", account(number));
     for (uint64_t number = 0; number < kKeysOfFamily; ++number) {
@@ -275,6 +286,10 @@ class CommitStory {
     sent.lists.outcome = result.outcome;
     sent.reads = std::move(result.reads);
     for (auto& [key, words] : sent.reads) {
+      if (is_text(key) && !words.empty()) {
+        std::istringstream text(words.front());
+        words.assign(std::istream_iterator<Bytes>(text), {});
+      }
       std::erase_if(words,
                     [own](const Bytes& word) { return word.starts_with('r') && !word.starts_with(own); });
       if (key.starts_with(Bytes(kPrefix) + "list")) sent.lists.reads[key] = words;
