@@ -29,6 +29,10 @@ size_t count_in(BytesView text, BytesView part) {
   return count;
 }
 
+bool reads_other_source(const region::Request& request) {
+  return request.key != "k" && region::stays_open(request) && !request.value.empty();
+}
+
 Bytes integer_reply(size_t number) { return ":" + std::to_string(number) + "\r\n"; }
 
 // Gives "k" a TTL that the first region extends. The second region is cut off, and sees the key expire.
@@ -203,7 +207,9 @@ TEST_CASE("lone commands: the other sources take longer than a hold, the STORE n
   size_t updates = 0, added = 0;
   client.on_request = [&](const region::Request& request) {
     if (request.op == region::Op::transaction && !region::stays_open(request)) ++updates;
-    if (request.op != region::Op::smembers) return;
+    if (!reads_other_source(request)) return;
+    client.tick();
+    client.pump();
     world.send(world.coordinator, request_on_k(region::Op::sadd, {std::to_string(++added)}));
     world.run_for(Duration::millis(400));
   };
@@ -356,12 +362,14 @@ TEST_CASE("lone commands: a STORE holds its key for more than a minute, a write 
   RedisClient &store = world.connect(world.other), &small = world.connect(world.other);
   std::optional<Instant> sent, answered;
   store.on_request = [&](const region::Request& request) {
-    if (request.op != region::Op::smembers || answered) return;
+    if (!reads_other_source(request) || answered) return;
+    store.tick();
+    store.pump();
     if (!sent) small.send({"SADD", "k", "x"});
     sent = sent.value_or(world.now());
-    if (world.run_until([&] { return small.pump(); }, Duration::millis(400))) answered = world.now();
+    if (world.run_until([&] { return small.pump(); }, Duration::seconds(1))) answered = world.now();
   };
-  CHECK(world.ask(store, with_items({"SUNIONSTORE", "k", "k"}, 170)) == ":0\r\n");
+  CHECK(world.ask(store, with_items({"SUNIONSTORE", "k", "k"}, 64)) == ":0\r\n");
   CHECK(small.take_reply().starts_with("-TIMEOUT "));
   const Duration waited = answered.value_or(Instant{0}) - sent.value_or(Instant{0});
   CHECK(waited > Duration::seconds(59));

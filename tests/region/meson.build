@@ -21,6 +21,7 @@ region_tests = {
   'scripts in one thread': ['script_groups', 'scripts'],
   'transactions in one thread': ['large_copies', 'large_keys', 'lone_commands', 'set_moves', 'transaction_keys', 'transaction_limits', 'transaction_sizes', 'transactions'],
   'races in one thread': ['races'],
+  'commits across groups in one thread': ['commits'],
 }
 region_test_files = []
 foreach name, files : region_tests

@@ -118,26 +118,23 @@ TEST_CASE("transactions: many move members in both directions, none waits for ev
   CHECK(world.now() - began < Duration::seconds(1));
 }
 
-TEST_CASE("transactions: a hold ends and the key changes, its commands fail and do nothing", "[region]") {
+TEST_CASE("transactions: a lock ends before each commit, the commands fail and do nothing", "[region]") {
   TransactionWorld world;
   RedisClient &client = world.connect(world.other), &rival = world.connect(world.other);
   world.ask(rival, {"SADD", "a", "x"});
-  const bool is_first_commit_late = GENERATE(true, false);
+  const Bytes late = GENERATE("copy", "a");
   client.on_request = [&](const region::Request& request) {
     if (request.op != region::Op::transaction || region::stays_open(request)) return;
-    if (request.key != KeyView(is_first_commit_late ? "copy" : "a")) return;
+    if (request.key != KeyView(late)) return;
     rival.send({"SADD", "a", "y"});
     const Instant began = world.now();
     REQUIRE(world.run_until([&] { return rival.pump(); }));
     CHECK(world.now() - began > Duration::seconds(1));
   };
   const Bytes reply = world.exec(client, {{"SUNIONSTORE", "copy", "a"}, {"DEL", "a"}});
-  const char* expected =
-      is_first_commit_late ? "-EXECABORT nothing was done" : "*2\r\n-UNKNOWN done for 1 of 2 keys";
-  CHECK_THAT(reply, Catch::StartsWith(expected) && Catch::Contains("BUSY "));
+  CHECK_THAT(reply, Catch::StartsWith("-EXECABORT nothing was done: BUSY"));
   CHECK(world.ask(world.connect(world.other), {"SCARD", "a"}) == ":2\r\n");
-  CHECK(world.ask(world.connect(world.other), {"SCARD", "copy"}) ==
-        (is_first_commit_late ? ":0\r\n" : ":1\r\n"));
+  CHECK(world.ask(world.connect(world.other), {"SCARD", "copy"}) == ":0\r\n");
 }
 
 TEST_CASE("transactions: the holds end once before the first commit, the transaction begins again",
@@ -243,7 +240,7 @@ TEST_CASE("transactions: a move cannot share an update, nothing is done", "[regi
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
   CHECK_THAT(world.exec(client, {{"SADD", "a", "x"}, {"ATOLL.CONTEXT", "a"}, {"SMOVE", "a", "b", "x"}}),
-             Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED 'smove'"));
+             Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED a command on siblings"));
   CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
 }
 
@@ -253,23 +250,12 @@ TEST_CASE("transactions: a move in a later segment cannot share an update, each 
   const Words first{"INCR", "c"}, barrier{"ATOLL.QUORUM", "0", "0"}, add{"SADD", "a", "x"},
       context{"ATOLL.CONTEXT", "a"}, move{"SMOVE", "a", "b", "x"};
   CHECK_THAT(world.exec(client, {first, barrier, add, context, move}),
-             Catch::Matches("\\*5\r\n:1\r\n\\+OK\r\n(-EXECABORT [^\r]*\r\n){3}"));
+             Catch::Matches("\\*5\r\n:1\r\n\\+OK\r\n(-NOTOFFERED [^\r]*\r\n){3}"));
   CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
   CHECK(world.ask(client, {"EXISTS", "c"}) == ":1\r\n");
 }
 
-TEST_CASE("transactions: a context is read after keys were combined, it follows the key's update",
-          "[region]") {
-  TransactionWorld world;
-  RedisClient& client = world.connect(world.other);
-  const Bytes reply =
-      world.exec(client, {{"MSETNX", "a", "1", "b", "2"}, {"ATOLL.CONTEXT", "a"}, {"INCR", "a"}});
-  CHECK_THAT(reply, Catch::StartsWith("*3\r\n:1\r\n$") && Catch::EndsWith("\r\n:2\r\n"));
-  CHECK(client.splits == "atoll.context");
-}
-
-TEST_CASE("transactions: a delayed request drops an open draft, the commit fails instead of losing commands",
-          "[region]") {
+TEST_CASE("transactions: a copy of the first request arrives late, the draft loses no command", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
   world.ask(client, {"SADD", "a", "x"});
@@ -278,12 +264,12 @@ TEST_CASE("transactions: a delayed request drops an open draft, the commit fails
     if (request.key != KeyView("b") || !region::is_transaction(request.op)) return;
     if (!first) first = request;
     if (region::stays_open(request) || !has_flag(request, region::TransactionFlag::continues)) return;
-    first->passes_holds = true;
-    world.call(world.other, *first);
+    world.send(world.other, *first);
+    world.run_for(Duration::millis(10));
   };
-  CHECK_THAT(world.exec(client, {{"SMOVE", "a", "b", "x"}}),
-             Catch::StartsWith("-EXECABORT nothing was done: BUSY"));
-  CHECK(world.ask(client, {"SCARD", "a"}) == ":1\r\n");
+  CHECK(world.exec(client, {{"SMOVE", "a", "b", "x"}}) == "*1\r\n:1\r\n");
+  CHECK(world.ask(client, {"SCARD", "a"}) == ":0\r\n");
+  CHECK(world.ask(client, {"SCARD", "b"}) == ":1\r\n");
 }
 
 TEST_CASE("transactions: a node of version 0.4 previews its commands, their commit does the same (G14)",
@@ -376,7 +362,7 @@ TEST_CASE("transactions: commands cannot be one update and a key is watched, not
   world.ask(client, {"WATCH", "a", "b"});
   CHECK_THAT(world.exec(client, commands), Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED"));
   world.ask(client, {"WATCH", "a"});
-  CHECK(world.exec(client, {{"DEL", "a"}}) == "*1\r\n:0\r\n");  // The claim has been released.
+  CHECK(world.exec(client, {{"DEL", "a"}}) == "*1\r\n:0\r\n");  // The locks have been released.
 }
 
 TEST_CASE("transactions: a command on all keys stands between a key's commands, the key gets one update",

@@ -212,7 +212,7 @@ TEST_CASE("limits: one of many concurrent scripts is refused, the later ones do 
   CHECK(world.content() == world.filled);
 }
 
-TEST_CASE("limits: a later write would overtake a refused update, nothing is done", "[region]") {
+TEST_CASE("limits: one of several updates is too large, nothing is done", "[region]") {
   FilledWorld world(0);
   const Bytes large(9'999, 'v');
   world.ask(world.client, {"SET", "large", large});
@@ -226,7 +226,7 @@ TEST_CASE("limits: a later write would overtake a refused update, nothing is don
   }
 }
 
-TEST_CASE("limits: a flush precedes an overtaken command, its dry run sees the flush", "[region]") {
+TEST_CASE("limits: a flush follows or precedes a refused command, only the former is discarded", "[region]") {
   FilledWorld world(0);
   const LoweredLimit lowered(SizeLimit::taken_items, 2);
   CHECK_THAT(world.run("SPOP set 3; FLUSHDB; SADD set x"), Catch::StartsWith(kDiscarded));

@@ -1,6 +1,5 @@
 // Which commands outside MULTI become transactions, and what follows an attempt that has failed.
 
-#include "region/request/request_move.h"
 #include "region/request/request_transaction.h"
 #include "tests/resp/fixture.h"
 
@@ -54,12 +53,11 @@ TEST_CASE("RESP lone command: one key is named twice, the command is one transac
   CHECK(at.asked.empty());
 }
 
-TEST_CASE("RESP lone command: the source's coordinator holds no members, SMOVE goes on without a hold",
-          "[resp]") {
+TEST_CASE("RESP lone command: a node runs version 0.4, SMOVE adds before it removes (G14)", "[resp]") {
   Lone at;
+  at.node.keeps_drafts_open = [] { return false; };
   at.send({"SMOVE", "b", "a", "m"});
-  at.answer(at.next(), {.number = 1});
-  at.answer(at.next(), {.found = true});
+  for (int look = 0; look < 3; ++look) at.answer_value(at.next(), "set");
   for (const region::Op op : {region::Op::sadd, region::Op::srem}) {
     const Connection::Asked write = at.next();
     CHECK(write.request.op == op);

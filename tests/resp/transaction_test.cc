@@ -2,11 +2,12 @@
 // told of the rest.
 
 #include <algorithm>
-#include <array>
 #include <deque>
+#include <map>
 
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
+#include "region/request/request_commit.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/transactions/key_commands.h"
 #include "tests/resp/fixture.h"
@@ -47,32 +48,44 @@ struct Transactions : Fixture {
 // A cluster that runs groups. Every command of a group is answered 1, and every watch holds.
 struct Groups : Transactions {
   Groups() {
-    node.takes_transactions = [] { return true; };
+    node.takes_transactions = node.commits_across_groups = [] { return true; };
   }
   void serve(size_t requests_max = SIZE_MAX) {
-    constexpr std::array kActions{"begin:", "check:", "claim:", "release:"};
     for (; requests_max > 0 && !asked.empty(); --requests_max) {
       const Connection::Asked one = next();
+      const region::Request& request = one.request;
       region::Response response = done();
       response.found = true;
-      if (one.request.op == region::Op::watch) {
-        steps += kActions.at(static_cast<size_t>(region::WatchActionArg::of(one.request).value()));
-        response.value = "token";
+      if (request.op == region::Op::watch) response.value = "token";
+      Bytes step = request.op == region::Op::settle ? "release:" : "";
+      step += request.key.bytes();
+      if (region::is_transaction(request.op)) {
+        size_t& commands = drafts[request.key];
+        commands += static_cast<size_t>(std::ranges::count(request.value, '*'));
+        if (!region::stays_open(request))
+          response.values.assign(std::exchange(commands, 0), ":1\r\n");
+        else if (region::arg::HasCommitStep::of(request))
+          response.values = {region::encode_versioned(
+              region::kCommitVersion,
+              region::LockState{.update_bytes = region::is_read(request.op) ? 0U : 1U})};
+        step += "(" + std::to_string(response.values.size()) + ")";
+        if (region::commit_step_of(request).role == region::CommitRole::prepare) step += "?";
       }
-      if (region::arg::IsDryRun::of(one.request)) {
-        answer(one, {});
-        continue;
-      }
-      steps += one.request.key.bytes();
-      if (region::is_transaction(one.request.op)) {
-        response.values.assign(static_cast<size_t>(std::ranges::count(one.request.value, '*')), ":1\r\n");
-        steps += "(" + std::to_string(response.values.size()) + ")";
-      }
-      steps += " ";
+      if (!region::stays_open(request)) steps += step + " ";
       answer(one, std::move(response));
     }
   }
-  Bytes steps;  // each request's key; of a group also the number of its commands
+  // This has the key of each request that takes no lock. The key of a group is followed by the number of its
+  // commands, and by a question mark if the group only prepares.
+  Bytes steps;
+  std::map<Key, size_t> drafts;
+};
+
+// The cluster is older than format 16, so its groups commit in turn.
+struct OlderGroups : Groups {
+  OlderGroups() {
+    node.commits_across_groups = [] { return false; };
+  }
 };
 
 }  // namespace
@@ -92,27 +105,6 @@ TEST_CASE("RESP transaction: commands are queued, and carried out in their order
   CHECK(at.keys == "abcd");
   CHECK(at.output() ==
         "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*4\r\n+OK\r\n:1\r\n+PONG\r\n:1\r\n$1\r\nv\r\n");
-}
-
-TEST_CASE("RESP transaction: up to 64 neighbours of one name follow each other, more go together", "[resp]") {
-  Transactions at;
-  at.node.takes_transactions = [groups = GENERATE(false, true)] { return groups; };
-  at.limits.pipeline_first = 100;
-  const size_t count = GENERATE(64, 65);
-  std::vector<std::vector<Bytes>> commands;
-  for (size_t i = 0; i < count; ++i) commands.push_back({i % 2 == 0 ? "SET" : "set", std::to_string(i), "v"});
-  commands.push_back({"DEL", "last"});
-  at.queue(commands);
-  at.send({"EXEC"});
-  size_t dry_runs = 0;
-  for (; region::arg::IsDryRun::of(at.asked.at(0).request); ++dry_runs) at.answer(at.next(), {});
-  CHECK(dry_runs == (count == 65 && at.node.takes_transactions() ? 64 : 0));
-  CHECK(at.asked.size() == (count == 64 ? 1 : 65));
-  at.answer_all([&](const region::Request& request) {
-    CHECK((request.op == region::Op::set || at.asked.empty()));
-    return Transactions::done();
-  });
-  CHECK(at.output().ends_with("+OK\r\n:1\r\n"));
 }
 
 TEST_CASE("RESP transaction: what cannot be queued makes EXEC do nothing, as in Redis", "[resp]") {
@@ -221,7 +213,7 @@ TEST_CASE("RESP transaction: many that EXEC never ends hold up nobody else (G9)"
   CHECK_FALSE(at.output().starts_with("-BUSY"));
 }
 
-TEST_CASE("RESP transaction: one is refused at once, its neighbours of one name do not begin", "[resp]") {
+TEST_CASE("RESP transaction: one is refused at once, the later ones do not begin", "[resp]") {
   Transactions at;
   at.limits.pipeline_first = 100;
   at.queue({{"SET", "a", "1"}, {"SET", "b", Bytes(100'000, 'v')}, {"SET", "c", "3"}});
@@ -309,16 +301,15 @@ TEST_CASE("RESP transaction: while an older node remains, WATCH is refused and E
   CHECK(at.keys == "aba");
 }
 
-TEST_CASE("RESP transaction: commands are grouped by key, and groups run in the order of their last writes",
-          "[resp]") {
+TEST_CASE("RESP transaction: commands are grouped by key, and all written groups but one prepare", "[resp]") {
   using Commands = std::vector<std::vector<Bytes>>;
   const auto [commands, steps] = GENERATE(table<Commands, Bytes>({
-      {{{"DEL", "a"}, {"DEL", "b"}, {"SADD", "b", "x"}, {"SADD", "a", "x"}}, "a(0) b(0) b(2) a(2) b(0) "},
-      {{{"SET", "a", "1"}, {"SET", "b", "1"}, {"GET", "a"}}, "a(2) b "},
-      {{{"DEL", "a", "b"}, {"PING"}, {"SADD", "a", "x"}, {"SADD", "b", "x"}}, "a(0) b(0) a(2) b(2) a(0) "},
-      {{{"DEL", "a", "b"}, {"SET", "c", "1"}}, "a b c "},
-      {{{"DEL", "a"}, {"SELECT", "1"}, {"DEL", "a"}, {"SELECT", "0"}, {"DEL", "a"}}, "a a(2) "},
-      {{{"DEL", "c"}, {"SUNION", "a", "b"}, {"DEL", "c"}}, "a b c(2) "},
+      {{{"DEL", "a"}, {"DEL", "b"}, {"SADD", "b", "x"}, {"SADD", "a", "x"}}, "b(2)? a(2) "},
+      {{{"SET", "b", "1"}, {"GET", "a"}, {"GET", "c"}}, "a(1) c(1) b(1) "},
+      {{{"DEL", "a", "b"}, {"PING"}, {"SADD", "a", "x"}, {"SADD", "b", "x"}}, "b(2)? a(2) "},
+      {{{"DEL", "a", "b"}, {"SET", "c", "1"}}, "b(1)? c(1)? a(1) "},
+      {{{"DEL", "a"}, {"SELECT", "1"}, {"DEL", "a"}, {"SELECT", "0"}, {"DEL", "a"}}, "a(1)? a(2) "},
+      {{{"DEL", "a"}}, "a "},
       {{{"DEL", "a"}, {"ATOLL.QUORUM"}, {"DEL", "a"}}, "a(2) "},
       {{{"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "b"}}, "a b "},
       {{{"DEL", "a"}, {"AUTH", "secret"}, {"HELLO"}, {"DEL", "a"}}, "a(2) "},
@@ -341,7 +332,6 @@ TEST_CASE("RESP transaction: a command would split a key's commands, nothing is 
       {{{"HELLO", "3"}}, "hello"},
       {{{"ATOLL.CONFLICTS"}}, "atoll.conflicts"},
       {{{"EVAL", "return 1", "1", "a"}, {"SCRIPT", "FLUSH"}}, "script"},
-      {{{"FLUSHDB"}, {"SMOVE", "b", "c", "x"}}, "flushdb"},
   }));
   Commands commands{{"SET", "first", "1"}, {"GET", "a"}};
   commands.insert(commands.end(), between.begin(), between.end());
@@ -447,14 +437,14 @@ TEST_CASE("RESP transaction: replies come in portions, each is fetched when the 
   Groups at;
   const Bytes large(at.limits.output_bytes_max, 'v'),
       first = "$" + std::to_string(large.size()) + "\r\n" + large + "\r\n";
-  at.queue({{"GET", "a"}, {"DEL", "a"}, {"DEL", "a"}, {"DEL", "b"}});
+  at.queue({{"GET", "a"}, {"DEL", "a"}, {"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "b"}});
   at.send({"EXEC"});
   region::Response portion;
   portion.values = {first, ":1"};
   portion.value = "cursor";
   at.answer(at.next(), std::move(portion));
   CHECK(at.asked.empty());
-  CHECK((at.output() == "*4\r\n" + first));
+  CHECK((at.output() == "*5\r\n" + first));
   at.get().set_unwritten(0, false, at.asked);
   const Connection::Asked fetch = at.next();
   CHECK(fetch.request.op == region::Op::transaction_replies);
@@ -464,7 +454,7 @@ TEST_CASE("RESP transaction: replies come in portions, each is fetched when the 
     rest.values = {"\r\n", ":0\r\n"};
     at.answer(fetch, std::move(rest));
     at.serve();
-    CHECK(at.output() == ":1\r\n:0\r\n:1\r\n");
+    CHECK(at.output() == ":1\r\n:0\r\n+OK\r\n:1\r\n");
   }
   SECTION("they are lost, and no later write runs") {
     at.answer(fetch, Transactions::failed(Errc::not_found));
@@ -474,49 +464,67 @@ TEST_CASE("RESP transaction: replies come in portions, each is fetched when the 
   }
 }
 
-TEST_CASE("RESP transaction: a group fails, its commands get the error and later groups do not begin",
+TEST_CASE("RESP transaction: a group fails to prepare or decide, only a certain failure aborts the others",
           "[resp]") {
+  using region::Outcome;
+  const auto [served, outcome, steps, reply] = GENERATE(table<size_t, Outcome, Bytes, Bytes>({
+      {2, Outcome::unknown, "release:a release:b ", "-EXECABORT nothing was done: TIMEOUT why\r\n"},
+      {3, Outcome::rejected, "b(1)? release:b ", "-EXECABORT nothing was done: TIMEOUT why\r\n"},
+      {3, Outcome::unknown, "b(1)? ", "*2\r\n-UNKNOWN why\r\n-UNKNOWN why\r\n"},
+  }));
   Groups at;
+  at.queue({{"DEL", "a"}, {"DEL", "b"}});
+  at.send({"EXEC"});
+  at.serve(served);
+  at.answer(at.next(), Transactions::failed(Errc::timeout, outcome));
+  at.serve();
+  CHECK(at.steps == steps);
+  CHECK(at.output() == reply);
+  CHECK(at.node.room->bytes() == 0);
+}
+
+TEST_CASE("RESP transaction: groups commit in turn and one fails, later groups do not begin (G14)",
+          "[resp]") {
+  OlderGroups at;
   at.queue({{"DEL", "a", "b", "c"}, {"DEL", "a"}, {"DEL", "b"}, {"DEL", "c"}});
   at.send({"EXEC"});
-  at.serve(2);  // These are the dry runs of b and c.
-  SECTION("the first one") {
-    at.answer(at.next(), Transactions::failed(Errc::full));
-    CHECK(at.output() == "-EXECABORT nothing was done: FULL why\r\n");
-  }
-  SECTION("a later one") {
-    at.serve(1);
-    at.answer(at.next(), Transactions::failed(Errc::full));
-    CHECK(at.output() ==
-          "*4\r\n-UNKNOWN done for 1 of 3 keys, and not for others: FULL why\r\n:1\r\n-FULL why\r\n"
-          "-EXECABORT not begun, because one before it was not carried out: FULL why\r\n");
-  }
-  CHECK(at.asked.empty());
+  const bool is_first = GENERATE(true, false);
+  at.serve(is_first ? 3 : 4);  // Three requests take the locks.
+  at.answer(at.next(), Transactions::failed(Errc::full));
+  at.answer_all([](const region::Request& release) {
+    CHECK(region::is_read(release.op));
+    return region::Response();
+  });
+  CHECK(at.output() ==
+        (is_first ? "-EXECABORT nothing was done: FULL why\r\n"
+                  : "*4\r\n-UNKNOWN done for 1 of 3 keys, and not for others: FULL why\r\n:1\r\n-FULL why\r\n"
+                    "-EXECABORT not begun, because one before it was not carried out: FULL why\r\n"));
   CHECK(at.node.room->bytes() == 0);
 }
 
 TEST_CASE("RESP transaction: an older coordinator commits despite a refusal, later groups do not begin (G14)",
           "[resp]") {
-  Groups at;
+  OlderGroups at;
   at.queue({{"SMEMBERS", "a"}, {"DEL", "b"}});
   at.send({"EXEC"});
+  at.serve(2);
   at.answer(at.next(), {.found = true, .values = {"-TOOLARGE why\r\n"}});
-  CHECK(at.asked.empty());
-  CHECK(at.output().starts_with("*2\r\n-TOOLARGE why\r\n-EXECABORT not begun"));
+  CHECK(region::is_read(at.asked.at(0).request.op));  // This request ends the lock.
+  at.serve();
+  CHECK(at.output() == "-EXECABORT nothing was done: TOOLARGE why\r\n");
 }
 
 TEST_CASE("RESP transaction: a key of MGET fails, the values of deleted keys are still delivered", "[resp]") {
-  Groups at;
+  OlderGroups at;
   at.queue({{"MGET", "a", "b"}, {"DEL", "a"}, {"DEL", "b"}});
   at.send({"EXEC"});
-  REQUIRE(region::arg::IsDryRun::of(at.asked.at(0).request));
-  at.answer(at.next(), Transactions::failed(Errc::invalid));  // An older coordinator knows no dry runs.
+  at.serve(2);
   at.answer(at.next(), {.found = true, .values = {"*1\r\n$1\r\nv\r\n", ":1\r\n"}, .number = 1});
   at.answer(at.next(), Transactions::failed(Errc::busy));
   CHECK(at.output() == "*3\r\n*2\r\n$1\r\nv\r\n-BUSY why\r\n:1\r\n-BUSY why\r\n");
 }
 
-TEST_CASE("RESP transaction: watches are checked within the update, or claimed before it", "[resp]") {
+TEST_CASE("RESP transaction: watches are checked within the update, or under locks", "[resp]") {
   Groups at;
   at.send({"WATCH", "a"});
   SECTION("one key") {
@@ -525,7 +533,7 @@ TEST_CASE("RESP transaction: watches are checked within the update, or claimed b
     at.send({"EXEC"});
     CHECK(at.asked.at(0).request.args.at(0) == "token");
     at.serve();
-    CHECK(at.steps == "begin:a a(1) ");
+    CHECK(at.steps == "a a(1) ");
   }
   SECTION("one key behind a command on the connection") {
     at.serve();
@@ -541,18 +549,26 @@ TEST_CASE("RESP transaction: watches are checked within the update, or claimed b
     at.queue({{"DEL", "b"}});
     at.send({"EXEC"});
     at.serve();
-    CHECK(at.steps == "begin:a begin:c claim:a claim:c b release:a release:c ");
+    CHECK(at.steps == "a c a(0) c(0) b(1) ");
   }
-  SECTION("the second claim fails") {
+  SECTION("one of several keys has changed") {
     at.send({"WATCH", "c"});
     at.serve();
     at.queue({{"DEL", "b"}});
     at.send({"EXEC"});
-    at.serve(1);
+    at.serve(2);
     at.answer(at.next(), {});
     at.serve();
-    CHECK(at.steps == "begin:a begin:c claim:a release:a ");
+    CHECK(at.steps == "a c release:a release:b ");
     CHECK(at.output() == "*-1\r\n");
+  }
+  SECTION("a setting is refused, unless the key has changed") {
+    const bool has_changed = GENERATE(false, true);
+    at.serve();
+    at.queue({{"CONFIG", "SET", "maxmemory", "0"}, {"DEL", "a"}});
+    at.send({"EXEC"});
+    at.answer(at.next(), {.found = !has_changed});
+    CHECK(at.output().starts_with(has_changed ? "*-1\r\n" : "-EXECABORT nothing was done"));
   }
   SECTION("WATCH has failed") {
     at.answer(at.next(), Transactions::failed(Errc::unavailable));

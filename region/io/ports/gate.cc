@@ -87,7 +87,9 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
     // A count would include the keys that the user may not read.
     if (arg::MayCount::of(accepted.request) && !access_->may(accepted.who, Need::all_read))
       arg::MayCount::set(accepted.request, false);
-    operates = need_of(accepted.request) == Need::operate;
+    // The Redis port ends the locks of ordinary transactions with Op::settle.
+    operates =
+        need_of(accepted.request) == Need::operate && (op != Op::settle || accepted.who != kNodeItself);
     if (!RespServer::is_own(accepted.client) && comes)
       comes = resp::check_command_rules(*access_, accepted.who, accepted.request,
                                         HttpServer::is_own(accepted.client));

@@ -319,7 +319,9 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
     slot.behind = response.behind;
   replies_.held.note_response(number, response);
   if (execution_) slot.check.note(all_commands()[slot.command], response);
+  // A blocking move across groups waits or tries again after BUSY, so only its reply can report that failure.
   if (is_failure_of_region(response) && !execution_ &&
+      !(conversation != nullptr && conversation->renewals && response.code == Errc::busy) &&
       (conversation != nullptr ? conversation->writes : slot.writes))
     failed_.note(number, conversation != nullptr ? conversation->entry : all_commands()[slot.command].entry,
                  code_after(response));
@@ -340,6 +342,9 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
     session_.closing |= conversation->blocking.gave_up;
     const bool is_stopped = conversation->blocking.gave_up && hang_up_.is_safe() && !ended_;
     slot.of_script = conversation->is_scripts_reply;
+    if (!execution_ && conversation->output.outcome().code == ErrorCode::busy && conversation->writes &&
+        conversation->blocking.connection != 0)
+      failed_.note(number, conversation->entry, Errc::busy);
     slot.reply = slot.run.take_reply();
     if ((has_hung_up_ || is_stopped) && !execution_ && &slot == &slots_.back()) slot.reply = {};
     replies_.note_reply(slot.reply.size());

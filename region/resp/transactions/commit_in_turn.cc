@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <optional>
 #include <set>
 #include <utility>
 
@@ -13,25 +14,33 @@ namespace {
 
 bool moves_from_first_key(const Command& command) { return command.has(Command::kMoves | Command::kSwaps); }
 
+// A relay is a source that is also the destination of another command.
+enum class Turn : uint8_t { read, write, entry, relay, source };
+
+// Returns when the group commits. The index of a command orders the groups of one turn.
+std::pair<Turn, uint32_t> turn_of(const TransactionPlan& plan, const GroupCommands& group) {
+  std::pair<Turn, uint32_t> turn{Turn::read, 0};
+  bool is_copied = false, is_destination = false;
+  for (const Piece& piece : group.pieces) {
+    const Command& command = *plan.commands()[piece.command].command;
+    const bool combines = piece.combined_keys > 0;
+    const bool writes = writes_key_at(command, combines ? piece.key_word - 1 : 0);
+    const bool is_source = combines && (!writes || (piece.key_word == 1 && moves_from_first_key(command)));
+    is_copied |= is_source;
+    is_destination |= combines && !is_source;
+    if (!writes || turn.first == Turn::source) continue;
+    const Turn kind = is_copied ? Turn::source : command.entry != EntryKind::none ? Turn::entry : Turn::write;
+    turn = std::max(turn, {kind, piece.command});
+  }
+  if (turn.first == Turn::source && is_destination) turn.first = Turn::relay;
+  return turn;
+}
+
 // Returns the indexes of the step's groups in the order of their commits.
 std::vector<size_t> order_of_commits(const TransactionPlan& plan, const Step& step) {
-  enum class Turn : uint8_t { read, write, entry, source };
   std::vector<std::pair<Turn, uint32_t>> turns;
-  for (const GroupCommands& group : step.groups) {
-    std::pair<Turn, uint32_t>& turn = turns.emplace_back(Turn::read, 0);
-    bool is_copied = false;
-    for (const Piece& piece : group.pieces) {
-      const Command& command = *plan.commands()[piece.command].command;
-      const bool writes = writes_key_at(command, piece.combined_keys > 0 ? piece.key_word - 1 : 0);
-      is_copied |=
-          piece.combined_keys > 0 && (!writes || (piece.key_word == 1 && moves_from_first_key(command)));
-      if (!writes || turn.first == Turn::source) continue;
-      const Turn kind = is_copied                          ? Turn::source
-                        : command.entry != EntryKind::none ? Turn::entry
-                                                           : Turn::write;
-      turn = {std::max(turn.first, kind), piece.command};
-    }
-  }
+  turns.reserve(step.groups.size());
+  for (const GroupCommands& group : step.groups) turns.push_back(turn_of(plan, group));
   std::vector<size_t> order(turns.size());
   std::iota(order.begin(), order.end(), 0);
   std::ranges::stable_sort(order, {}, [&turns](size_t index) { return turns[index]; });
@@ -53,6 +62,18 @@ bool renames_in_circle(const TransactionPlan& plan, const Step& step) {
   return false;
 }
 
+// A coordinator of version 0.5 commits its group despite a refusal. A script's own errors look like refusals.
+std::optional<Error> refusal_among(const TransactionPlan& plan, const LockedGroups::Group& group) {
+  const auto is_script = [&](const Piece& one) {
+    return plan.commands()[one.command].command->has(Command::kScript);
+  };
+  if (!group.response || std::ranges::any_of(group.commands->pieces, is_script)) return std::nullopt;
+  for (const Bytes& reply : group.response->values)
+    if (reply.starts_with('-'))
+      if (auto refusal = RefusalCheck().refusal_in(decode_reply(Bytes(reply)))) return refusal;
+  return std::nullopt;
+}
+
 }  // namespace
 
 Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step& step, LockedGroups& locked) {
@@ -67,11 +88,14 @@ Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step&
   const std::vector<size_t> order = order_of_commits(plan, step);
   for (const size_t index : order) {
     LockedGroups::Group& group = locked.groups[index];
-    Response response = co_await c.ask(locked.last_request(group));
+    Request request = locked.last_request(group);
+    Response response = co_await c.ask(std::move(request));
     if (response.outcome == region::Outcome::done) {
       has_written = has_written || response.number != 0;
       locked.accept_last(group, std::move(response));
-      continue;
+      const std::optional<Error> refusal = refusal_among(plan, group);
+      if (!refusal) continue;
+      response = region::rejected(*refusal);
     }
     group.is_locked = false;
     // A transaction without an effect can be repeated as a whole.

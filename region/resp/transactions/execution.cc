@@ -176,7 +176,7 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
     if (of_script) messages_.take_from_script(running_.command, reply);
     replies_.set({running_.command}, std::move(reply));
   }
-  has_checked_watches_ = has_checked_watches_ || running_.checks_watches;
+  if (running_.checks_watches) has_checked_watches_ = std::ranges::none_of(steps_, &Step::checks_watches);
   is_running_ = false;
   if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
   if (watch_failed_ || is_stopped()) skip_steps();
@@ -304,7 +304,7 @@ Routine Execution::run_group(Conversation& c) {
     fail_group(replies, Failure(response));
   } else if (!response.found && running_.checks_watches) {
     watch_failed_ = true;
-  } else {
+  } else if (!group.pieces.empty()) {
     take_replies(std::move(replies), std::move(response));
   }
 }
@@ -393,6 +393,7 @@ void Execution::end_groups(LockedGroups& locked) {
   for (auto& [command, reply] : locked.combined_replies) replies_.set_combined(command, std::move(reply));
   if (error) stop(*error);
   for (LockedGroups::Group& group : locked.groups) {
+    if (group.commands->pieces.empty()) continue;
     GroupReplies replies({group.commands->key, false}, *group.commands, plan_, *node_.statistics, replies_,
                          messages_);
     if (group.response) {

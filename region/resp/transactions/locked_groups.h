@@ -23,8 +23,7 @@ namespace atolldb::resp {
 
 inline constexpr const char* kOlderCoordinator =
     "a transaction that combines or watches keys of several groups needs the same version on all nodes of "
-    "the "
-    "region; finish the upgrade";
+    "the region; finish the upgrade";
 
 class LockedGroups {
  public:
@@ -55,8 +54,7 @@ class LockedGroups {
   // Returns false while the cluster has nodes that cannot prepare updates.
   bool has_two_phases() const { return has_two_phases_; }
   Routine run(Conversation& c, bool counts_commands);
-  // Returns the request that ends the group's lock, and that makes the coordinator send the commands'
-  // replies.
+  // Returns the request that ends the group's lock, and that gets the commands' replies.
   Request last_request(Group& group, region::CommitStep step = {});
   // Takes the response to that request. Returns false, and records why, unless the request has succeeded.
   bool accept_last(Group& group, Response&& response);

@@ -116,14 +116,29 @@ class Planner {
   void add_without_keys(uint32_t index) {
     const QueuedCommand& queued = commands_[index];
     Step step{.command = index, .is_barrier = is_barrier(queued, has_script_)};
-    if (step.is_barrier && !commit_.groups.empty()) {
+    const auto writes = [this](const Step& one) { return writes_keys(*commands_[one.command].command); };
+    if (step.is_barrier &&
+        (!commit_.groups.empty() || (has_watches_left_ && std::ranges::any_of(following_, writes)))) {
       end_commit();
       barrier_ = queued.command;
     }
-    // Loading a script early does no harm. A refused setting should keep the commit from happening.
-    const bool precedes_commit = step.is_barrier || (has_script_ && loads_script(queued)) ||
-                                 (!has_watches_left_ && (commit_.groups.empty() || is_config_set(queued)));
-    (precedes_commit ? steps_ : following_).push_back(std::move(step));
+    // A refused setting has to keep the commit from happening, and loading a script early does no harm.
+    const bool must_precede = step.is_barrier || is_config_set(queued);
+    if (must_precede && has_watches_left_ && !std::exchange(checks_watches_early_, true))
+      check_watches_early();
+    if (step.is_barrier) std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_));
+    // A refused commit must not leave the connection in another database.
+    const bool may_precede = !has_watches_left_ && commit_.groups.empty() && following_.empty() &&
+                             queued.command->control != Control::select;
+    (must_precede || may_precede || (has_script_ && loads_script(queued)) ? steps_ : following_)
+        .push_back(std::move(step));
+  }
+
+  // Keeps the next step from running if a watched key has already changed. The commit checks the keys again.
+  void check_watches_early() {
+    Step& check = steps_.emplace_back(Step{.checks_watches = true});
+    for (const auto& [name, keys] : plan_.watched_groups()) check.groups.push_back({keys.front()});
+    check.kind = check.groups.size() > 1 ? Step::Kind::groups : Step::Kind::group;
   }
 
   void add_combining(uint32_t index, const std::vector<KeyView>& keys) {
@@ -289,7 +304,7 @@ class Planner {
 
   const TransactionPlan& plan_;
   const std::vector<QueuedCommand>& commands_;
-  bool has_script_ = false, selects_ = false;
+  bool has_script_ = false, selects_ = false, checks_watches_early_ = false;
   bool has_watches_left_;  // The next commit checks the watched keys.
   std::deque<Step> steps_;
   // These describe the commands since the last barrier that has ended a commit.

@@ -4,15 +4,12 @@
 // All commands on keys form one step, which commits atomically: on one group of keys (crdt/base/placement.h),
 // or on several (locked_groups.h).
 // - DEL, EXISTS, MGET, MSET and their synonyms are split by key if they name several groups.
-// - Other commands on several groups *combine* keys. They run on this node, with requests to the groups'
-// drafts.
-// - A command without keys is a step of its own. It runs before the commit if it precedes all commands on
-// keys
-//   and no key is watched, and otherwise after the commit.
+// - Other commands on several groups *combine* keys. They run on this node, and use the groups' drafts.
+// - A command without keys is a step of its own, which follows the commit. It runs before the commit if no
+//   key is watched, and if it precedes SELECT and all commands on keys.
 // - A command on all keys leaves to the commit those keys that later commands use (left_out.h).
 // - A command that changes how later commands run is a *barrier*, which separates two commits. EXEC is
-// refused
-//   if the commands on one key would span a barrier.
+//   refused if the commands on one key would span a barrier.
 // - PUBLISH has no step: all messages are sent at the end (transaction_messages.h).
 
 #include <cstdint>

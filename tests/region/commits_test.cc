@@ -1,0 +1,275 @@
+// Transactions on several groups, from the Redis port down to the replicas (rule 108).
+
+#include "region/request/request_commit.h"
+#include "region/services/diagnosis/checks.h"
+#include "tests/region/transaction_world.h"
+
+namespace atolldb::testing::commit_tests {
+namespace {
+
+using region::CommitRole;
+using region::Request;
+
+bool decides(const Request& request) { return region::commit_step_of(request).role == CommitRole::decide; }
+bool ends_lock(const Request& request) {
+  return region::is_transaction(request.op) && !region::stays_open(request);
+}
+
+struct CommitWorld : TransactionWorld {
+  explicit CommitWorld(uint32_t partitions = 4)
+      : TransactionWorld(WorldOptions{.regions = 1, .partitions = partitions, .by_slots = true}) {}
+
+  // Checks that the command gets this reply, and that no lock delays the command.
+  void check_at_once(const Words& words, const Bytes& expected) {
+    const Instant begun = now();
+    CHECK(ask(rival, words) == expected);
+    CHECK(now() - begun < Duration::millis(100));
+  }
+
+  RedisClient& client = connect(other);
+  RedisClient& rival = connect(coordinator);
+};
+
+const Commands kSetBoth{{"SET", "a", "new"}, {"SET", "b", "new"}};
+constexpr const char* kTwoOks = "*2\r\n+OK\r\n+OK\r\n";
+
+}  // namespace
+
+TEST_CASE("commits: a transaction writes few or many keys, it waits for two commits", "[region]") {
+  constexpr int64_t kSyncMs = 20;
+  CommitWorld world;
+  world.set_sync_time(Duration::millis(kSyncMs));
+  for (const int keys : {2, 65, 500}) {
+    Commands commands;
+    for (int key = 0; key < keys; ++key) commands.push_back({"INCR", std::to_string(key)});
+    world.run_for(Duration::seconds(2));
+    const Instant begun = world.now();
+    CHECK_THAT(world.exec(world.client, commands), Catch::EndsWith(":1\r\n"));
+    // Each commit may have to wait for a sync that has already begun.
+    CHECK((world.now() - begun).as_millis() < 2 * 2 * kSyncMs + 10);
+  }
+}
+
+TEST_CASE("commits: transfers cross databases in both directions, each reader sees the total", "[region]") {
+  CommitWorld world;
+  const Words databases = GENERATE(Words{"0", "0"}, Words{"0", "1"}, Words{"2", "1"});
+  const auto on_both = [&](const Bytes& to_a, const Bytes& to_b) {
+    return Commands{
+        {"SELECT", databases[0]}, {"INCRBY", "a", to_a}, {"SELECT", databases[1]}, {"INCRBY", "b", to_b}};
+  };
+  for (uint32_t i = 0; i < 6; ++i) world.connect(world.node(0, i % 3));
+  for (int round = 0; round < 5; ++round) {
+    for (size_t i = 0; i < world.clients.size(); ++i) {
+      Commands commands = i % 2 == 0 ? on_both("3", "-3") : on_both("-2", "2");
+      if (i % 4 == 3) commands[1] = {"GET", "a"}, commands[3] = {"GET", "b"};
+      world.clients[i].send_transaction(commands);
+    }
+    for (RedisClient& client : world.clients) {
+      const Bytes reply = world.reply(client);
+      int64_t total = 0;
+      for (size_t at = 0, end = 0; (end = reply.find('\r', at)) != Bytes::npos; at = end + 2)
+        total +=
+            resp::parse_number(reply.substr(at, end - at).erase(0, reply[at] == ':' ? 1 : 0)).value_or(0);
+      INFO(reply);
+      CHECK((reply.starts_with("*4\r\n") && total == 0));
+    }
+  }
+  CHECK(world.exec(world.client, on_both("0", "0")) == "*4\r\n+OK\r\n:40\r\n+OK\r\n:-40\r\n");
+}
+
+TEST_CASE("commits: a watched key changes after its lock was taken, nothing is done", "[region]") {
+  CommitWorld world;
+  const bool expires = GENERATE(false, true);
+  world.ask(world.client, {"SET", "watched", "v", "PX", expires ? "500" : "99999"});
+  world.ask(world.client, {"WATCH", "watched"});
+  bool has_stalled = false;
+  world.client.on_request = [&](const Request& request) {
+    if (!ends_lock(request) || std::exchange(has_stalled, true)) return;
+    if (expires) return world.run_for(Duration::seconds(1));
+    const Instant begun = world.now();
+    world.set(world.coordinator, "watched", "w");
+    CHECK(world.now() - begun > Duration::seconds(1));  // The write waits until the lock expires.
+  };
+  CHECK(world.exec(world.client, kSetBoth) == kNullReply);
+  CHECK(world.ask(world.rival, {"EXISTS", "a", "b"}) == ":0\r\n");
+}
+
+TEST_CASE("commits: one group is refused, no key changes or stays locked, and the database stays",
+          "[region]") {
+  CommitWorld world;
+  const Words refused =
+      GENERATE(Words{"SETRANGE", "b", "600000000", "x"}, Words{"SET", Bytes(65'520, 'k'), "v"});
+  CHECK_THAT(world.exec(world.client,
+                        {{"SELECT", "1"}, {"SET", "a", "v"}, {"SELECT", "0"}, refused, {"SET", "c", "v"}}),
+             Catch::StartsWith("-EXECABORT nothing was done: TOOLARGE"));
+  CHECK(world.ask(world.client, {"SETNX", "a", "0"}) == ":1\r\n");
+  world.check_at_once({"MSETNX", "a", "1", "c", "1"}, ":0\r\n");
+  world.check_at_once({"MOVE", "a", "1"}, ":1\r\n");
+  world.check_at_once({"DBSIZE"}, ":1\r\n");
+}
+
+TEST_CASE("commits: a prepared update has several chunks, it survives the loss of all processes",
+          "[region]") {
+  CommitWorld world;
+  const Bytes value(2'500'000, 'v');
+  world.ask(world.client, {"HSET", "hash", "x", value, "y", "small"});
+  REQUIRE(world.exec(world.client, {{"SET", "a", value}, {"SET", "b", value}, {"RENAME", "hash", "c"}}) ==
+          "*3\r\n+OK\r\n+OK\r\n+OK\r\n");
+  if (GENERATE(false, true)) {
+    for (const NodeNumber node : world.all()) world.kill(node);
+    world.start_all();
+    REQUIRE(world.run_until([&] { return world.serving(); }));
+  }
+  for (const char* key : {"a", "b"}) CHECK((world.get(world.other, key).value == value));
+  CHECK(world.ask(world.client, {"HSTRLEN", "c", "x"}) == ":2500000\r\n");
+  CHECK(world.ask(world.client, {"DBSIZE"}) == ":4\r\n");
+  CHECK(world.run_until([&] { return world.converged(); }));
+}
+
+TEST_CASE("commits: lists and conditions span groups, the replies are those of Redis", "[region]") {
+  CommitWorld world;
+  const Bytes x = "$1\r\nx\r\n", y = "$1\r\ny\r\n";
+  for (const auto& [words, reply] :
+       std::vector<std::pair<Words, Bytes>>{{{"RPOPLPUSH", "a", "first"}, "$-1\r\n"},
+                                            {{"BLMOVE", "a", "b", "LEFT", "LEFT", "0.05"}, "*-1\r\n"},
+                                            {{"RPUSH", "a", "x", "y"}, ":2\r\n"},
+                                            {{"LMOVE", "a", "first", "LEFT", "LEFT"}, "-WRONGTYPE"},
+                                            {{"BRPOPLPUSH", "a", "first", "0"}, "-WRONGTYPE"},
+                                            {{"LMOVE", "a", "b", "LEFT", "RIGHT"}, x},
+                                            {{"BRPOPLPUSH", "a", "b", "0"}, y},
+                                            {{"LRANGE", "b", "0", "-1"}, "*2\r\n" + y + x},
+                                            {{"MSETEX", "2", "a", "x", "b", "y", "NX", "EX", "99"}, ":0\r\n"},
+                                            {{"MSETEX", "2", "a", "x", "c", "y", "NX", "EX", "99"}, ":1\r\n"},
+                                            {{"MSETEX", "2", "a", "z", "d", "z", "XX"}, ":0\r\n"},
+                                            {{"MGET", "a", "c", "d"}, "*3\r\n" + x + y + "$-1\r\n"},
+                                            {{"TTL", "c"}, ":99\r\n"}}) {
+    CAPTURE(words);
+    CHECK_THAT(world.ask(world.client, words), Catch::StartsWith(reply));
+  }
+  CHECK(world.exec(world.client, {{"BLMOVE", "b", "e", "LEFT", "LEFT", "0"},
+                                  {"BRPOPLPUSH", "d", "e", "0"}}) == "*2\r\n" + y + "$-1\r\n");
+}
+
+TEST_CASE("commits: workers wait to move jobs to other groups, each job is moved once", "[region]") {
+  CommitWorld world;
+  std::vector<RedisClient*> workers;
+  for (const char* list : {"a", "z", "z"}) {
+    workers.push_back(&world.connect(world.node(0, static_cast<uint32_t>(workers.size()))));
+    workers.back()->send({"BLMOVE", "jobs", list, "LEFT", "RIGHT", "1"});
+    world.run_until([&] { return workers.back()->pump(); }, Duration::millis(20));
+  }
+  world.exec(world.client, {{"SET", "data", Bytes(999, 'v')}, {"RPUSH", "jobs", "1", "2"}});
+  CHECK(world.reply(*workers[0]) == "$1\r\n1\r\n");
+  CHECK(world.reply(*workers[1]) == "$1\r\n2\r\n");
+  CHECK(world.reply(*workers[2]) == "*-1\r\n");
+  CHECK(world.exec(world.client, {{"LLEN", "a"}, {"LLEN", "jobs"}, {"LLEN", "z"}}) ==
+        "*3\r\n:1\r\n:0\r\n:1\r\n");
+}
+
+TEST_CASE("commits: a blocking move meets a lock, the rest of its pipeline is not refused", "[region]") {
+  CommitWorld world;
+  world.ask(world.client, {"RPUSH", "jobs", "1"});
+  world.rival.send_transaction({{"DEL", "a"}, {"DEL", "b"}});
+  world.rival.pump();
+  world.run_for(Duration::millis(10));
+  world.client.send({"BRPOPLPUSH", "jobs", "a", "0"});
+  world.client.send({"SADD", "queue", "job"});
+  CHECK_FALSE(world.run_until([&] { return world.client.pump(); }, Duration::millis(100)));
+  CHECK(world.reply(world.client) == "$1\r\n1\r\n:1\r\n");
+}
+
+TEST_CASE("commits: commands on all keys stand among several groups, they keep their places", "[region]") {
+  CommitWorld world;
+  world.ask(world.client, {"SADD", "a", "x"});
+  if (GENERATE(false, true)) world.ask(world.client, {"WATCH", "a", "first"});
+  CHECK(world.exec(world.client, {{"DBSIZE"},
+                                  {"SMOVE", "a", "b", "x"},
+                                  {"SET", "c", "v"},
+                                  {"DBSIZE"},
+                                  {"FLUSHDB"},
+                                  {"SADD", "a", "y"},
+                                  {"SUNIONSTORE", "d", "a", "b"},
+                                  {"DBSIZE"}}) == "*8\r\n:2\r\n:1\r\n+OK\r\n:3\r\n+OK\r\n:1\r\n:1\r\n:2\r\n");
+  CHECK(world.ask(world.rival, {"EXISTS", "first", "b", "c"}) == ":0\r\n");
+}
+
+TEST_CASE("commits: the client's node stops around the decision, the groups agree and are unlocked",
+          "[region]") {
+  CommitWorld world(1);
+  const int64_t after_us = GENERATE(-1, 300, 1'000, 2'000, 20'000);
+  world.ask(world.rival, {"MSET", "a", "old", "b", "old"});
+  RedisClient doomed(world, world.other, 9);
+  bool has_decided = false;
+  doomed.on_request = [&](const Request& request) {
+    has_decided = decides(request);
+    if (has_decided && after_us < 0) world.kill(world.other);
+  };
+  doomed.send_transaction(kSetBoth);
+  while (!has_decided) {
+    world.run_for(Duration::millis(1));
+    REQUIRE_FALSE(doomed.pump());
+  }
+  if (after_us >= 0) {
+    world.run_for(Duration::micros(after_us));
+    world.kill(world.other);
+  }
+  const Bytes value = after_us < 0 ? "old" : "new";
+  for (const char* key : {"b", "a"})
+    CHECK(world.ask(world.rival, {"GETDEL", key}) == "$3\r\n" + value + "\r\n");
+  world.check_at_once({"DBSIZE"}, ":1\r\n");
+}
+
+TEST_CASE("commits: a decision takes seconds, the status names the transaction and no message leaves",
+          "[region]") {
+  CommitWorld world(1);
+  const auto remarks = [&] {
+    return diagnosis::find_undecided_transactions(
+        diagnosis::Reports(1, diagnosis::Json::parse(world.report(world.coordinator, region::Op::status))));
+  };
+  bool has_decided = false;
+  world.client.on_request = [&](const Request& request) {
+    if (request.op == region::Op::publish) CHECK(has_decided);
+    if (!decides(request)) return;
+    CHECK(remarks().empty());
+    for (int second = 0; second < 4; ++second) {
+      world.run_for(Duration::seconds(1));
+      world.client.tick();
+      world.client.pump();
+    }
+    CHECK_THAT(remarks().at(0), Catch::Matches("transaction \\d+ has kept keys of partition 0 locked at .+ "
+                                               "for 4 s, and waits for the decision of partition 0"));
+    has_decided = true;
+  };
+  CHECK(world.exec(world.client, {{"PUBLISH", "c", "m"}, kSetBoth[0], kSetBoth[1]}) ==
+        "*3\r\n:0\r\n+OK\r\n+OK\r\n");
+  world.run_for(Duration::millis(100));
+  CHECK(remarks().empty());
+}
+
+TEST_CASE("commits: the cluster is older than format 16, jobs and destinations commit first (G14)",
+          "[region]") {
+  CommitWorld world;
+  world.client.node().commits_across_groups = [] { return false; };
+  world.ask(world.client, {"SADD", "a", "x"});
+  world.ask(world.client, {"SADD", "b", "y"});
+  Bytes order;
+  world.client.on_request = [&](const Request& request) {
+    CHECK_FALSE(region::arg::HasCommitStep::of(request));
+    if (ends_lock(request)) order += request.key.bytes() + " ";
+  };
+  CHECK(world.exec(world.client, {{"SMOVE", "a", "b", "x"},
+                                  {"SMOVE", "b", "c", "y"},
+                                  {"RPUSH", "job", "1"},
+                                  {"SADD", "queue", "job"},
+                                  {"EXPIRE", "job", "99"},
+                                  {"SETNX", "data", "v"},
+                                  {"STRLEN", "first"}}) ==
+        "*7\r\n:1\r\n:1\r\n:1\r\n:1\r\n:1\r\n:1\r\n:1\r\n");
+  CHECK(order == "first data c job queue b a ");
+  CHECK(world.exec(world.client, kSetBoth) == kTwoOks);
+  CHECK_THAT(world.ask(world.client, {"RPOPLPUSH", "job", "done"}), Catch::StartsWith("-CROSSSLOT"));
+  CHECK_THAT(world.exec(world.client, {{"RENAME", "a", "t"}, {"RENAME", "b", "a"}, {"RENAME", "t", "b"}}),
+             Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED"));
+}
+
+}  // namespace atolldb::testing::commit_tests
