@@ -102,6 +102,8 @@ TEST_CASE("commits: one group is refused, no key changes or stays locked, and th
   CHECK_THAT(world.exec(world.client,
                         {{"SELECT", "1"}, {"SET", "a", "v"}, {"SELECT", "0"}, refused, {"SET", "c", "v"}}),
              Catch::StartsWith("-EXECABORT nothing was done: TOOLARGE"));
+  CHECK_THAT(world.ask(world.client, {"MSETNX", "c", Bytes(999'999, 'v'), Bytes(65'520, 'k'), "v"}),
+             Catch::StartsWith("-TOOLARGE"));
   CHECK(world.ask(world.client, {"SETNX", "a", "0"}) == ":1\r\n");
   world.check_at_once({"MSETNX", "a", "1", "c", "1"}, ":0\r\n");
   world.check_at_once({"MOVE", "a", "1"}, ":1\r\n");

@@ -30,12 +30,12 @@ foreach name, files : region_tests
   endforeach
 endforeach
 region_cases_lib = static_library('region_cases', region_test_files,
-  dependencies: [pch['core_test'], world_dep, resp_dep, catch_optimized_dep], override_options: batch_options)
+  dependencies: [pch['core_test'], world_dep, resp_dep, diagnosis_dep, catch_optimized_dep], override_options: batch_options)
 # The linker keeps the first copy of each template, so the optimized libraries come before the test cases.
 region_test = executable('region_test',
   link_whole: [crdt_lib, crdt_with_canaries_lib, request_lib, storage_lib, storage_with_canaries_lib, region_core_lib,
                region_core_with_canaries_lib, wan_core_lib, node_lib, world_lib, region_cases_lib],
-  dependencies: [jemalloc_dep, world_dep, resp_dep, catch_optimized_dep])
+  dependencies: [jemalloc_dep, world_dep, resp_dep, diagnosis_dep, catch_optimized_dep])
 foreach name, files : region_tests
   tags = []
   foreach file : files

@@ -87,13 +87,14 @@ void Execution::plan_steps() {
 }
 
 // A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
-// because a full disk may still have room for small removals.
+// because a full disk may still have room for small removals. A commit across groups stays atomic, or fails.
 std::unique_ptr<Execution> Execution::next_attempt(const Session& session) const {
   const QueuedCommand& queued = plan_.commands().front();
   const ErrorCode code = stopped_by_.code;
   const bool is_too_large = code == ErrorCode::too_large || code == ErrorCode::not_offered ||
                             (code == ErrorCode::full && key_use(*queued.command) == KeySpec::kRemoves);
-  const bool splits = is_too_large && is_atomic_ &&
+  const bool has_two_phases = running_.kind == Step::Kind::groups && node_.commits_across_groups();
+  const bool splits = is_too_large && is_atomic_ && !has_two_phases &&
                       !queued.command->has(Command::kIsolated | Command::kOneGroup, queued.views());
   if (!splits && (code != ErrorCode::busy || attempt_ >= kLoneAttemptsMax)) return nullptr;
   auto next = std::make_unique<Execution>(transaction_, session, node_, is_atomic_ && !splits);
@@ -379,8 +380,9 @@ void Execution::end_groups(LockedGroups& locked) {
   watch_failed_ = locked.has_failed_watch;
   if (watch_failed_) return;
   std::optional<Failure> error;
-  if (locked.failure && locked.failure->code == Errc::refused &&
-      locked.failure->message == region::kNeedsSeveralUpdates) {
+  const auto is_on_siblings = [](const QueuedCommand& queued) { return is_atolls_own(*queued.command); };
+  if (locked.failure && locked.failure->code == Errc::refused && locked.failed_group == nullptr &&
+      std::ranges::any_of(plan_.commands(), is_on_siblings)) {
     if (needs_no_locks(running_)) {
       const std::vector<Step> steps = steps_in_turn(plan_, running_);
       steps_.insert(steps_.begin(), steps.begin(), steps.end());
