@@ -42,6 +42,9 @@ UsedCommand judge_command(const std::string& name, uint64_t calls) {
   } else if ((command->flags & resp::Command::kScript) != 0) {
     used.support = Support::in_part;
     used.note = "a script can access one group of keys; see docs/reference/scripts.md";
+  } else if (command->control == resp::Control::exec) {
+    used.support = Support::in_part;
+    used.note = "a transaction is atomic only within one group of keys; see docs/reference/transactions.md";
   }
   return used;
 }
@@ -123,7 +126,7 @@ void warn_of_spread_databases(const backup::Arguments& arguments, RedisSource& s
   std::string names;
   for (const UsedCommand& one : *used)
     if (const resp::Command* command = resp::find_command(one.name);
-        command != nullptr && command->has(resp::Command::kScript))
+        command != nullptr && command->has(resp::Command::kScript | resp::Command::kOneGroup))
       names += (names.empty() ? "" : ", ") + one.name;
   if (names.empty() || !source.ask_keyspace()) return;
   const auto& databases = source.databases();

@@ -25,12 +25,13 @@ class RdbImport {
       limits_.value_bytes_max = share;
       if (Status checked = check(); !checked) return backup::unwritten(checked.error());
     }
-    // A file does not record commands. Most programs that keep queues in lists use scripts.
+    // A file does not record commands. Most programs that keep queues in lists use scripts or moves.
     if (!facts_.is_cluster_node)
-      warn_if_spread(arguments_,
-                     file_.name() + (facts_.has_scripts ? " has scripts for EVAL"
-                                                        : " has lists, on which programs often run EVAL"),
-                     facts_.has_scripts ? databases_ : databases_with_lists_, cluster->topology().placement);
+      warn_if_spread(
+          arguments_,
+          file_.name() + (facts_.has_scripts ? " has scripts for EVAL"
+                                             : " has lists, on which programs often run EVAL or LMOVE"),
+          facts_.has_scripts ? databases_ : databases_with_lists_, cluster->topology().placement);
     const backup::Source source = [this](const backup::LineVisitor& visit) { return walk_lines(visit); };
     return backup::import_lines(arguments_, *cluster, file_.name(), source,
                                 [this] { return Result<uint64_t>(skipped_); });
