@@ -229,9 +229,11 @@ TEST_CASE("commits: a decision takes seconds, the status names the transaction a
         diagnosis::Reports(1, diagnosis::Json::parse(world.report(world.coordinator, region::Op::status))));
   };
   bool has_decided = false;
+  int prepares = 0;
   world.client.on_request = [&](const Request& request) {
     if (request.op == region::Op::publish) CHECK(has_decided);
-    if (!decides(request)) return;
+    has_decided = has_decided || decides(request);
+    if (region::commit_step_of(request).role != CommitRole::prepare || ++prepares != 2) return;
     CHECK(remarks().empty());
     for (int second = 0; second < 4; ++second) {
       world.run_for(Duration::seconds(1));
@@ -240,10 +242,9 @@ TEST_CASE("commits: a decision takes seconds, the status names the transaction a
     }
     CHECK_THAT(remarks().at(0), Catch::Matches("transaction \\d+ has kept keys of partition 0 locked at .+ "
                                                "for 4 s, and waits for the decision of partition 0"));
-    has_decided = true;
   };
-  CHECK(world.exec(world.client, {{"PUBLISH", "c", "m"}, kSetBoth[0], kSetBoth[1]}) ==
-        "*3\r\n:0\r\n+OK\r\n+OK\r\n");
+  CHECK(world.exec(world.client, {{"PUBLISH", "c", "m"}, {"MSET", "a", "1", "b", "1", "c", "1"}}) ==
+        "*2\r\n:0\r\n+OK\r\n");
   world.run_for(Duration::millis(100));
   CHECK(remarks().empty());
 }

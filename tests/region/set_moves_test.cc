@@ -86,30 +86,6 @@ TEST_CASE("set moves: a move loses its source while it waits for its destination
   CHECK(world.ask(slow.client, {"EXISTS", "a", "y", "z"}) == ":1\r\n");
 }
 
-TEST_CASE("set moves: the first update takes longer than a hold, the move keeps its source", "[region]") {
-  TransactionWorld world;
-  const Mover slow(world, GENERATE(false, true)), rival(world, GENERATE(false, true));
-  world.ask(slow.client, {"SADD", "a", "job"});
-  bool was_late = false;
-  slow.client.on_request = [&](const Request& request) {
-    if (!updates(request, "z") || std::exchange(was_late, true)) return;
-    rival.send("a", "y");
-    for (int second = 0; second < 4; ++second) {
-      CHECK_FALSE(world.run_until([&] { return rival.client.pump(); }, Duration::seconds(1)));
-      slow.client.tick();
-      slow.client.pump();
-    }
-  };
-  slow.send("a", "z");
-  REQUIRE(world.run_until([&] {
-    rival.client.pump();
-    return slow.client.pump();
-  }));
-  CHECK(slow.client.take_reply() == slow.reply_of(":1\r\n"));
-  CHECK(world.reply(rival.client) == rival.reply_of(":0\r\n"));
-  CHECK(world.ask(slow.client, {"EXISTS", "a", "y", "z"}) == ":1\r\n");
-}
-
 TEST_CASE("set moves: the coordinator is killed before any request, the move is completed", "[region]") {
   TransactionWorld world;
   const Mover mover(world, GENERATE(false, true));

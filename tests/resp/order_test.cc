@@ -132,7 +132,7 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"SELECT 1\nMULTI\nMSET a 1 b 1\nHELLO 2\nSET c 1\nGET b\nEXEC\n", ""},
       {"MULTI\nRENAME a b\nRENAME b c\nEXPIRE c 9\nEXEC\n", "c|b|a|"},
       {"MULTI\nCOPY a b\nDEL a\nEXPIRE b 9\nEXEC\n", "b|a|"},
-      {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", ""},
+      {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", "a b t|"},  // These requests only unlock.
   }));
   OrderFixture f;
   f.send_lines(lines);

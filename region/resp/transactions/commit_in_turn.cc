@@ -97,7 +97,6 @@ Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step&
       if (!refusal) continue;
       response = region::rejected(*refusal);
     }
-    group.is_locked = false;
     // A transaction without an effect can be repeated as a whole.
     if (!has_written && response.outcome == region::Outcome::rejected)
       for (LockedGroups::Group& read : locked.groups) read.response.reset();

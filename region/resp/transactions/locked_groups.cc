@@ -186,6 +186,8 @@ Request LockedGroups::last_request(Group& group, region::CommitStep step) {
   GroupCall call(group.commands->key, true);
   call.extra_ms = group.extra_ms;
   Request last = request_for(group, std::move(call), step);
+  // No renewal may follow, because the inquiry about a lost request waits for the lock to expire.
+  group.is_locked = false;
   if (step_.checks_watches && has_two_phases_) context_.plan.add_watches(last);
   set_flag(last, TransactionFlag::replies_later,
            reply_bytes_ > 0 && reply_bytes_ + group.lock.reply_bytes > kCollectedReplyBytesMax);
@@ -256,7 +258,6 @@ bool LockedGroups::accept_part(Group& group, Response& response) {
 }
 
 bool LockedGroups::accept_last(Group& group, Response&& response) {
-  group.is_locked = false;
   if (response.outcome != region::Outcome::done) return fail(std::move(response));
   has_failed_watch = has_failed_watch || !response.found;
   if (!response.found) return false;

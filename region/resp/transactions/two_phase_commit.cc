@@ -27,7 +27,6 @@ Routine decide(Conversation& c, LockedGroups& locked, Group& decider) {
   if (!step.peers.empty()) step.role = region::CommitRole::decide;
   Request request = locked.last_request(decider, std::move(step));
   Response decided = co_await c.ask(std::move(request));
-  decider.is_locked = false;
   if (decided.outcome == region::Outcome::unknown && !canary("unknown_decision_aborts"))
     locked.failure = std::move(decided);
   else
