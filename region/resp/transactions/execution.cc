@@ -87,13 +87,14 @@ void Execution::plan_steps() {
 }
 
 // A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
-// because a full disk may still have room for small removals.
+// because a full disk may still have room for small removals. A commit across groups stays atomic, or fails.
 std::unique_ptr<Execution> Execution::next_attempt(const Session& session) const {
   const QueuedCommand& queued = plan_.commands().front();
   const ErrorCode code = stopped_by_.code;
   const bool is_too_large = code == ErrorCode::too_large || code == ErrorCode::not_offered ||
                             (code == ErrorCode::full && key_use(*queued.command) == KeySpec::kRemoves);
-  const bool splits = is_too_large && is_atomic_ &&
+  const bool has_two_phases = running_.kind == Step::Kind::groups && node_.commits_across_groups();
+  const bool splits = is_too_large && is_atomic_ && !has_two_phases &&
                       !queued.command->has(Command::kIsolated | Command::kOneGroup, queued.views());
   if (!splits && (code != ErrorCode::busy || attempt_ >= kLoneAttemptsMax)) return nullptr;
   auto next = std::make_unique<Execution>(transaction_, session, node_, is_atomic_ && !splits);
@@ -176,7 +177,7 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
     if (of_script) messages_.take_from_script(running_.command, reply);
     replies_.set({running_.command}, std::move(reply));
   }
-  has_checked_watches_ = has_checked_watches_ || running_.checks_watches;
+  if (running_.checks_watches) has_checked_watches_ = std::ranges::none_of(steps_, &Step::checks_watches);
   is_running_ = false;
   if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
   if (watch_failed_ || is_stopped()) skip_steps();
@@ -304,7 +305,7 @@ Routine Execution::run_group(Conversation& c) {
     fail_group(replies, Failure(response));
   } else if (!response.found && running_.checks_watches) {
     watch_failed_ = true;
-  } else {
+  } else if (!group.pieces.empty()) {
     take_replies(std::move(replies), std::move(response));
   }
 }
@@ -379,8 +380,9 @@ void Execution::end_groups(LockedGroups& locked) {
   watch_failed_ = locked.has_failed_watch;
   if (watch_failed_) return;
   std::optional<Failure> error;
-  if (locked.failure && locked.failure->code == Errc::refused &&
-      locked.failure->message == region::kNeedsSeveralUpdates) {
+  const auto is_on_siblings = [](const QueuedCommand& queued) { return is_atolls_own(*queued.command); };
+  if (locked.failure && locked.failure->code == Errc::refused && locked.failed_group == nullptr &&
+      std::ranges::any_of(plan_.commands(), is_on_siblings)) {
     if (needs_no_locks(running_)) {
       const std::vector<Step> steps = steps_in_turn(plan_, running_);
       steps_.insert(steps_.begin(), steps.begin(), steps.end());
@@ -393,6 +395,7 @@ void Execution::end_groups(LockedGroups& locked) {
   for (auto& [command, reply] : locked.combined_replies) replies_.set_combined(command, std::move(reply));
   if (error) stop(*error);
   for (LockedGroups::Group& group : locked.groups) {
+    if (group.commands->pieces.empty()) continue;
     GroupReplies replies({group.commands->key, false}, *group.commands, plan_, *node_.statistics, replies_,
                          messages_);
     if (group.response) {
