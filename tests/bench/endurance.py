@@ -9,9 +9,9 @@ capacity, which the benchmark measures first. A continuous backup runs in us. Ea
 full speed, a time in which the link into us is throttled, and a crash and restart of ap-3.
 
 The benchmark writes samples.jsonl and endurance.svg, and prints a verdict for each series (endurance_verdict.py).
-It fails if a series keeps growing, if healthy links lag by more than 3 s, or if a reported lag differs from the
-measured lag by more than 2 s and more than a fifth. It runs in a network namespace of its own, and needs `tc`.
-The nodes keep their data in TMPDIR, which should be a disk."""
+It fails if a series keeps growing, if transfers between accounts change their total, if healthy links lag by more
+than 3 s, or if a reported lag differs from the measured lag by more than 2 s and more than a fifth. It runs in a
+network namespace of its own, and needs `tc`. The nodes keep their data in TMPDIR, which should be a disk."""
 
 from __future__ import annotations
 

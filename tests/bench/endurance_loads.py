@@ -70,6 +70,16 @@ def logins(_: str) -> list[bytes]:
             *(command("GET", key) for key in keys), *(command("DEL", key) for key in keys[:2])]
 
 
+def accounts_of(region: str) -> list[str]:
+    """Each account is a group of its own. The balances of a region's accounts add up to 0."""
+    return [f"account:{region}:{number}" for number in range(100)]
+
+
+def transfers(region: str) -> list[bytes]:
+    (source, target), amount = random.sample(accounts_of(region), 2), randrange(1, 100)
+    return [command("MULTI"), command("DECRBY", source, amount), command("INCRBY", target, amount), command("EXEC")]
+
+
 class Load(NamedTuple):
     pipeline: Callable[[str], list[bytes]]
     weight: int  # The weights give the loads' shares of the pipelines.
@@ -78,7 +88,7 @@ class Load(NamedTuple):
 
 LOADS = [Load(short_lived_keys, 20), Load(sessions, 30), Load(counters, 10), Load(collections, 10),
          Load(collections, 5, database=1), Load(deletes, 10), Load(conflicts, 15),
-         Load(cached_fragments, 20, CACHE_DATABASE), Load(logins, 10, LOGIN_DATABASE)]
+         Load(cached_fragments, 20, CACHE_DATABASE), Load(logins, 10, LOGIN_DATABASE), Load(transfers, 10)]
 DATABASES = sorted({load.database for load in LOADS})
 LOTS = [load for load in LOADS for _ in range(load.weight)]
 

@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 from typing import Any, Callable, TextIO
 
-from endurance_loads import CACHE_DATABASE, DATABASE_SETTINGS, DATABASES
+from endurance_loads import CACHE_DATABASE, DATABASE_SETTINGS, DATABASES, accounts_of
 from lag_probe import LagProbe
 from paced_load import percentile
 from pipelined_load import PipelinedLoad
@@ -51,7 +51,7 @@ class Sampler:
         self._pool = concurrent.futures.ThreadPoolExecutor(len(cluster.regions))
         rarely = max(10, seconds / 60)  # Counting keys and conflicts costs the nodes a scan.
         tasks = [(self._sample_lags, 1), (self._sample_load, 2), (self._sample_sizes, 4), (self._sample_rows, 4),
-                 (self._sample_keys, rarely), (self._sample_journal, rarely)]
+                 (self._sample_totals, 10), (self._sample_keys, rarely), (self._sample_journal, rarely)]
         self._threads = [threading.Thread(target=self._repeat, args=task, daemon=True) for task in tasks]
 
     def __enter__(self) -> Sampler:
@@ -120,6 +120,16 @@ class Sampler:
     def _sample_rows(self, t: float) -> None:
         """Every node holds all data, so the first node of each region is enough. Those nodes never restart."""
         self.record(t, rows=max(stored_rows(self._cluster.node_dir(region + "-1")) for region in self._cluster.regions))
+
+    def _sample_totals(self, t: float) -> None:
+        """Only the region that makes the transfers sees them atomically."""
+        for region in self._cluster.regions:
+            with Client(self._cluster.port(region + "-1")) as client:
+                client.call("MULTI")
+                client.call("MGET", *accounts_of(region))
+                if isinstance(replies := client.call("EXEC"), Exception):
+                    raise replies
+            self.record(t, region=region, imbalance=abs(sum(int(balance or 0) for balance in replies[0])))
 
     def _sample_keys(self, t: float) -> None:
         keys = 0

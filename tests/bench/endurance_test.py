@@ -18,7 +18,8 @@ def throttled_lag(t: int) -> float:
 def run_with(**curves: Curve) -> Run:
     """Returns a healthy run of 20 minutes, except for the given series. None stands for a missing sample."""
     healthy: dict[str, Curve] = {name: lambda t: 1000 for name in (*SERIES, "commands")}
-    curves = {**healthy, "lag": throttled_lag, "reported_lag": curves.get("lag", throttled_lag), **curves}
+    curves = {**healthy, "imbalance": lambda t: 0, "lag": throttled_lag,
+              "reported_lag": curves.get("lag", throttled_lag), **curves}
     samples = [{"t": t, "link": "eu to us", **{name: at(t) for name, at in curves.items() if at(t) is not None}}
                for t in range(1200)]
     return Run([{"seconds": 1200, "rate": 1000, "version": "atoll <test>"}, *samples, {"t": 1200, "finished": True}])
@@ -72,6 +73,10 @@ class Verdicts(unittest.TestCase):
         self.assert_fails(run_with(reported_lag=lambda t: None), "reported_lag", "lag_accuracy")
         self.assert_fails(run_with(commands=lambda t: 1000 if t < 900 else 700), "commands")
         self.assert_fails(run_with(failed=lambda t: 20), "commands")
+
+    def test_one_wrong_total_or_missing_audits_fail(self) -> None:
+        self.assert_fails(run_with(imbalance=lambda t: 7 if t == 10 else 0), "transfers")
+        self.assert_fails(run_with(imbalance=lambda t: 0 if t < 900 else None), "transfers")
 
     def test_a_run_that_ends_early_or_loses_its_backup_fails(self) -> None:
         run = run_with()

@@ -140,6 +140,15 @@ def judge_load(run: Run) -> Verdict:
                    f"the slowest cycle has {min(medians):,.0f} of {rate:,.0f} a second; {failed_share:.2%} fail")
 
 
+def judge_transfers(run: Run) -> Verdict:
+    audits = run.points("imbalance")
+    if not run.medians("imbalance"):
+        return NO_SAMPLES
+    wrong = [f"{imbalance:g} at {t:.0f} s" for t, imbalance in audits if imbalance > 0]
+    return Verdict(not wrong, f"of {len(audits)} audits, {len(wrong)} have found a wrong total" +
+                   (f"; the first is off by {wrong[0]}" if wrong else ""))
+
+
 def judge_completion(run: Run) -> Verdict:
     problems = [sample["problem"] for sample in run.samples if "problem" in sample]
     if not any("finished" in sample for sample in run.samples):
@@ -149,4 +158,5 @@ def judge_completion(run: Run) -> Verdict:
 
 def judge(run: Run) -> dict[str, Verdict]:
     return {**{name: judge_growth(run, name) for name in SERIES}, "healthy_lag": judge_healthy_lag(run),
-            "lag_accuracy": judge_reported_lag(run), "commands": judge_load(run), "completion": judge_completion(run)}
+            "lag_accuracy": judge_reported_lag(run), "commands": judge_load(run), "transfers": judge_transfers(run),
+            "completion": judge_completion(run)}

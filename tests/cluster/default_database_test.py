@@ -97,10 +97,9 @@ class DefaultDatabase(SharedClusterTest):
     def test_the_status_names_refused_clients(self):
         self.cluster.kill("eu-1")  # The node forgets the refusals of the other cases.
         self.cluster.start("eu-1")
-        self.assertEqual(self.pipeline(("EVAL", LIMITER, 1, "rate", "moved")), [1])
+        self.assertEqual(self.pipeline(("EVAL", LIMITER, 1, "rate", "moved"), ("RPOPLPUSH", "a", "b")), [1, None])
         self.assertNotIn("CROSSSLOT", self.cluster.atoll("status"))
-        cases = {"mover": [("RPOPLPUSH", "a", "b")], "script": [BOTH_KEYS],
-                 "sorter": [("RPUSH", "list", 1), ("SORT", "list", "BY", "weight*")],
+        cases = {"script": [BOTH_KEYS], "sorter": [("RPUSH", "list", 1), ("SORT", "list", "BY", "weight*")],
                  "transaction": [("MULTI",), ("INCR", "a"), BOTH_KEYS, ("EXEC",)]}
         for name, commands in cases.items():
             with Client(self.cluster.port("eu-1")) as client:
@@ -121,7 +120,7 @@ class DefaultDatabase(SharedClusterTest):
             client.call("RPUSH", "jobs", 1)
             self.assertNotIn("--whole", warnings())
             client.call("EVAL", "redis.call('RPOPLPUSH', 'jobs', 'taken')", 0)
-            self.assertRegex(warnings(), "EVAL, RPOPLPUSH.*database 0.*--whole")
+            self.assertRegex(warnings(), "run EVAL.*database 0.*--whole")
             self.assertRegex(warnings(server.file), "has lists.*database 0.*--whole")
             client.call("MOVE", "taken", 1)
             self.assertNotIn("--whole", warnings() + warnings(server.file))

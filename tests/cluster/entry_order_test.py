@@ -64,7 +64,7 @@ class EntryOrder(SharedClusterTest):
         with urlopen(f"http://127.0.0.1:{self.cluster.port('eu-1') + 1000}/metrics") as page:
             self.assertRegex(page.read(), b"\natoll_pipeline_entries_delayed_total [1-9]")
 
-    def test_the_groups_of_a_transaction_have_to_follow_each_other(self):
+    def test_a_transaction_shows_its_entry_together_with_its_job(self):
         def run(number):
             # The further keys make some update wait for the paused node between the entry and the job.
             *head, last = TRANSACTIONS[number % len(TRANSACTIONS)].replace("#", str(number)).split("; ")
@@ -85,7 +85,7 @@ class EntryOrder(SharedClusterTest):
         send_transaction(writer, lines)
         self.assertEqual([worker.read(), worker.read()], [[b"awaited", b"a"], 2])
 
-    def test_transactions_hide_the_same_keys_in_opposite_orders(self):
+    def test_transactions_write_the_same_keys_in_opposite_orders(self):
         def run(number):
             client, (a, b) = self.connect(f"eu-{1 + number % 3}"), ("xy", "yx")[number % 2]
             lines = [f"RPUSH {a} 1", f"LPUSH {b} 1", f"RPUSH {a} 1"]
@@ -98,7 +98,7 @@ class EntryOrder(SharedClusterTest):
             list(pool.map(run, range(6)))
         self.assertEqual([self.connect().call("LLEN", key) for key in "xy"], [90, 90])
 
-    def test_transactions_use_each_others_hidden_keys_in_one_command(self):
+    def test_transactions_use_each_others_locked_keys_in_one_command(self):
         def run(own, other):
             client = self.connect()
             for command in ("MGET # none", "SUNION # none", "SUNIONSTORE copy# # none", "DEL # none") * 3:

@@ -15,6 +15,12 @@ ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "1500" if LONG_RUN else "40"))
 SEED = int(os.environ.get("ATOLL_RESP_SEED", "1"))
 
 # Each line is a pipeline. "@" stands for the prefix of the keys.
+MOVES = """\
+LMOVE @l @text LEFT LEFT; LMOVE @no @text LEFT LEFT; LMOVE @text @l LEFT LEFT; LMOVE @l @m UP LEFT; LLEN @l
+BLMOVE @l @m LEFT RIGHT 0; BRPOPLPUSH @no @m 0.01; BLMOVE @l @m LEFT RIGHT x; BLPOP @no @text @l 0; BLPOP @no @l 0
+MULTI; BRPOPLPUSH @no @m 0; BLPOP @no @none 0; RENAME @l @t; RENAME @m @l; RENAME @t @m; LRANGE @m 0 -1; EXEC
+WATCH @w1 @w2; SET @w2 1; MULTI; SET @w3 1; EXEC; WATCH @w1 @w2; SET @w4 1; MULTI; INCR @w3; GET @w1; EXEC
+"""
 ANY_KEYS = """
 RENAME @no @b; RENAMENX @no @no; COPY @no @b; INCRBY @n 5; RENAME @n @n; RENAMENX @n @n; COPY @n @n
 EXPIREAT @n 4000000000; RENAME @n @m; INCR @m; EXPIRETIME @m; EXISTS @n; SET @n ""; RENAME @n @m; TTL @m; GET @m
@@ -31,6 +37,8 @@ MULTI; HSET @job a 1; LPUSH @q 1; DBSIZE; EXPIRE @job 99; EXEC
 MULTI; SADD @c1 a; ZADD @c2 1 a; DBSIZE; GET @no; MSET @c3 1 @c4 1; SADD @c1 b; EXEC; SCARD @c1; ZCARD @c2
 WATCH @c1; MULTI; SADD @c1 c; ZADD @c2 1 c; SADD @c1 d; EXEC; ZCARD @c2
 MULTI; INCR @c3; EVAL "return 1" 0; KEYS *c3; INCR @c3; EXEC
+DEL @l @m @t; RPUSH @l 1 2 3 4; SET @text x
+""" + MOVES + """\
 MOVE @no 8; MOVE @z x; MOVE @z 16; EXPIREAT @z 4000000000; MOVE @z 8; EXISTS @z; SET @z 1; MOVE @z 8; GET @z
 COPY @h @h DB 9; SELECT 9; HGETALL @h; EXPIRETIME @h
 MULTI; MOVE @h 9; MOVE @h 8; EXISTS @h; SELECT 8; HGETALL @h; ZCARD @z; EXPIRETIME @z; EXEC
@@ -39,10 +47,7 @@ ONE_GROUP = """
 RPUSH @l 1 2 3 4; MSET @w1 9 @w2 8 @w4 8 @text x; HSET @h1 f b; HSET @h2 f a; SET @h3-> arrow
 SORT @l BY @w*; SORT @l BY @w* DESC GET # GET @h*->f GET @h*->; SORT @l BY @h*->f ALPHA; SORT @l BY @h*->f
 SORT @l BY @w* ALPHA DESC; SORT_RO @l BY @h* GET @w*; SORT @l GET @w* STORE @out; LRANGE @out 0 -1
-LMOVE @l @text LEFT LEFT; LMOVE @no @text LEFT LEFT; LMOVE @text @l LEFT LEFT; LMOVE @l @m UP LEFT; LLEN @l
-BLMOVE @l @m LEFT RIGHT 0; BRPOPLPUSH @no @m 0.01; BLMOVE @l @m LEFT RIGHT x; BLPOP @no @text @l 0; BLPOP @no @l 0
-MULTI; BRPOPLPUSH @no @m 0; BLPOP @no @none 0; RENAME @l @t; RENAME @m @l; RENAME @t @m; LRANGE @m 0 -1; EXEC
-WATCH @w1 @w2; SET @w2 1; MULTI; SET @w3 1; EXEC; WATCH @w1 @w2; SET @w4 1; MULTI; INCR @w3; GET @w1; EXEC
+""" + MOVES + """\
 SET @k 1; EVAL "return redis.call('INCR', '@k')" 0; INCR @k; MULTI; INCR @k; EVAL "return redis.call('GET', '@k')" 0
 INCR @k; EXEC; EVAL "redis.call('RENAME', KEYS[1], '@r') return redis.call('SORT', '@r', 'GET', '@w*')" 1 @m
 EVAL "local a = {} for i = 1, 7999 do a[i] = 1 end return redis.call('SADD', '@many', unpack(a))" 0
@@ -72,9 +77,10 @@ def random_pipeline(dice, prefixes):
                    ["MSET", a, n, b, 5], ["MSETNX", a, n, b, 6], ["SMOVE", a, b, n], ["SUNIONSTORE", a, b, c],
                    ["DEL", a],
                    ["ZUNIONSTORE", a, 2, b, c], ["LMPOP", 2, a, b, "LEFT"], ["COPY", a, b, "REPLACE"], ["SORT", a],
-                   ["SORT", a, "STORE", b], ["RENAME", *sorted([a, b])], ["RENAMENX", *sorted([a, b])]]
+                   ["SORT", a, "STORE", b], ["RENAME", a, b], ["RENAMENX", a, b], ["RPOPLPUSH", a, b],
+                   ["LMOVE", a, b, "LEFT", "RIGHT"]]
         if len(prefixes) == 1:
-            choices += [["RPOPLPUSH", a, b], ["RENAME", a, b], ["EVAL", INCREMENT_UNDECLARED, 1, a, b]]
+            choices += [["EVAL", INCREMENT_UNDECLARED, 1, a, b]]
         return dice.choice(choices)
 
     commands = []
@@ -152,7 +158,12 @@ class WithSlots(SharedClusterTest):
                 self.assertIsNone(client.call("GET", "{c}computed"))
 
     def test_blocked_moves_are_woken_in_order(self):
-        client, workers = self.connect(2), [self.connect(2) for _ in range(4)]
+        for database in (2, 0):
+            with self.subTest(database=database):
+                self.check_order_of_blocked_moves(database)
+
+    def check_order_of_blocked_moves(self, database):
+        client, workers = self.connect(database), [self.connect(database) for _ in range(4)]
         client.call("SET", "active1", "no list")
 
         def await_blocked(count):

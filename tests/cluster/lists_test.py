@@ -60,11 +60,15 @@ class TwoRegions(SharedClusterTest):
             ["RPUSH", "long", *(bytes([n]) * (1 << 20) for n in range(10))], ["LRANGE", "long", 3, -2], ["DEL", "long"],
             ["RPUSH", "long", "again"], ["LRANGE", "long", 0, -1])])
 
-    def test_an_item_does_not_move_between_two_groups(self):
-        self.eu.call("RPUSH", "source", "job")
-        for words in (["LMOVE", "source", "target", "LEFT", "LEFT"], ["BRPOPLPUSH", "source", "target", 0]):
-            self.assertRegex(self.eu.call(*words).args[0], "^CROSSSLOT .* hash tag.* whole database")
-        self.assertEqual(self.eu.call("RPOP", "source"), b"job")
+    def test_an_item_moves_between_two_groups_except_at_the_cluster_port(self):
+        self.eu.call("RPUSH", "source", "first", "second", "third")
+        sharded = self.enterContext(Client(self.cluster.cluster_port("eu-1")))
+        for words, item in ((["LMOVE", "source", "target", "LEFT", "LEFT"], b"first"),
+                            (["BRPOPLPUSH", "source", "target", 0], b"third")):
+            self.assertRegex(sharded.call(*words).args[0], "^CROSSSLOT")
+            self.assertEqual(self.eu.call(*words), item)
+        self.assertEqual([self.eu.call("LRANGE", key, 0, -1) for key in ("source", "target")],
+                         [[b"second"], [b"third", b"first"]])
 
     def test_a_wait_ends_by_request_or_with_its_connection(self):
         timed_out, unblocked, closed, half_closed = waiters = [self.connect("eu-1") for _ in range(4)]

@@ -109,11 +109,13 @@ class NewerCommands(ClusterTest):
         shop = self.connect()
         self.assertEqual(pipeline(shop, "AUTH shop password-of-shop", "ATOLL.REGIONS 2 60000",
                                   "MSETEX 2 shop1 nx shop2 xx EX 5000", "MSETEX 2 shop1 1 other 2",
-                                  "MSETEX 2 shop1 1 shop2 2 XX"), ["OK", "OK", 1, "NOPERM", "CROSSSLOT"])
+                                  "MSETEX 2 shop1 1 shop3 2 XX"), ["OK", "OK", 1, "NOPERM", 0])
         self.assertEqual(self.connect("us-1").call("MGET", "shop1", "shop2", "other"), [b"nx", b"xx", None])
         self.assertEqual(pipeline(shop, "MULTI", "MSETEX 2 shop1 1 shop2 2", "INCR shop2", "EXEC")[-1], [1, 3])
-        self.assertEqual(pipeline(shop, "MULTI", "MSETEX 2 shop3 1 shop4 2 NX", "EXEC"),
-                         ["OK", "CROSSSLOT", "EXECABORT"])
+        self.assertEqual(pipeline(shop, "MULTI", "MSETEX 2 shop3 1 shop4 2 NX", "MSETEX 2 shop4 3 shop5 3 NX",
+                                  "MGET shop3 shop4 shop5", "EXEC")[-1], [1, 0, [b"1", b"2", None]])
+        lines, expected = zip(*MSETEX)
+        self.assertEqual(pipeline(self.connect(), *(line.replace("{k}", "") for line in lines)), list(expected))
         self.assertEqual(pipeline(self.connect(), "ATOLL.QUORUM 1 1 SLOPPY", "MSETEX 2 {w}a 1 {w}b 2 NX")[1], 1)
 
 

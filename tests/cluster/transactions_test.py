@@ -20,7 +20,6 @@ COMMANDS = [line.split() for line in """
     EXPIREAT A 4000000000; EXPIRE A 0; PERSIST A; SADD A x y; SREM A x; SCARD A; SISMEMBER A y; SMOVE A B x;
     SUNIONSTORE A A B; SINTERCARD 2 A B; HSET A f 1 g 2; HINCRBY A f 3; HDEL A g; HMGET A f g; HLEN A; HSETNX A g 9;
     PING; UNWATCH; SELECT 0; SELECT 1; SELECT 99; DBSIZE; DBSIZE; KEYS A""".split(";")]
-COMBINING = {"MSETNX", "SMOVE", "SUNIONSTORE", "SINTERCARD"}
 
 
 def encoded(commands):
@@ -68,7 +67,7 @@ class TransactionsTest(SharedClusterTest):
             for words in dice.choices(COMMANDS, k=dice.randrange(8)):
                 keys = {"A": dice.choice("aab"), "B": dice.choice("abc")}
                 commands.append([keys.get(word, word) for word in words])
-            if not COMBINING & {words[0] for words in commands} and dice.random() < 0.3:
+            if dice.random() < 0.3:
                 commands.insert(dice.randint(0, len(commands)), [dice.choice(["FLUSHDB", "FLUSHALL"])])
             watched = dice.choice([[], [], ["a"], ["a", "c"]])
             self.assertEqual(self.execute_watched(node, watched, commands),

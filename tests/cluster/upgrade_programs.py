@@ -153,6 +153,28 @@ class Ranking(Program):
         test.assertEqual(self.added - set(scores.values()), set(), self.key + " has lost members")
 
 
+class Transferring(Program):
+    """Moves an amount between two groups, and a member between two further groups.
+
+    Until the upgrade is complete, the groups commit one after the other, so a kill may leave half of a transfer. Each
+    key must still have every acknowledged transfer exactly once, and the member must not get lost."""
+
+    def __init__(self, ports, key):
+        self.payer, self.payee, self.left, self.right = (key + name for name in (":payer", ":payee", ":left", ":right"))
+        with Client(ports[0]) as client:
+            assert client.call("SADD", self.left, "member") == 1
+        super().__init__(ports, key)
+
+    def step(self, client):
+        sets = (self.left, self.right) if self.turn % 2 else (self.right, self.left)
+        self.send(client, ("MULTI",), ("DECR", self.payer), ("INCR", self.payee), ("SMOVE", *sets, "member"), ("EXEC",))
+
+    def check(self, test, client):
+        for count in (-int(client.call("GET", self.payer)), int(client.call("GET", self.payee))):
+            test.assertTrue(self.done <= count <= self.done + self.unsure, (self.key, self.done, count, self.unsure))
+        test.assertEqual(client.call("SUNION", self.left, self.right), [b"member"], self.key)
+
+
 class Expiring(Program):
     """Adds a field to a hash and extends the hash's TTL. After every `rests_after` turns, it lets the hash expire.
 

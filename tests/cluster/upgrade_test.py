@@ -17,7 +17,7 @@ from resp_client import Client, Error
 from string_oracle import KEY, Kind, append, increment, set_bit, set_range
 from string_pairs_test import all_races, run_races
 from string_races import await_cleanup, await_newest_format, await_second_region, losing_values, stored_pieces
-from upgrade_programs import Counting, Expiring, Program, Queueing, Ranking, Streaming, await_progress
+from upgrade_programs import Counting, Expiring, Program, Queueing, Ranking, Streaming, Transferring, await_progress
 
 RELEASE, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6 = "4c28141", "6e10b7d8", "223cec8c", "ed3acfc3"
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
@@ -289,7 +289,7 @@ class From06(Upgrade, ClusterTest):
 
     def programs_in(self, region: str, ports: list[int]) -> list[Program]:
         return [*super().programs_in(region, ports), *programs_of_0_4(region, ports),
-                Streaming(ports, region + ":events")]
+                Streaming(ports, region + ":events"), Transferring(ports, region + ":bank")]
 
 
 class StretchedFrom06(From06):
