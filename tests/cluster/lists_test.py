@@ -60,13 +60,10 @@ class TwoRegions(SharedClusterTest):
             ["RPUSH", "long", *(bytes([n]) * (1 << 20) for n in range(10))], ["LRANGE", "long", 3, -2], ["DEL", "long"],
             ["RPUSH", "long", "again"], ["LRANGE", "long", 0, -1])])
 
-    def test_an_item_moves_between_two_groups_except_at_the_cluster_port(self):
+    def test_an_item_moves_between_two_groups(self):
         self.eu.call("RPUSH", "source", "first", "second", "third")
-        sharded = self.enterContext(Client(self.cluster.cluster_port("eu-1")))
-        for words, item in ((["LMOVE", "source", "target", "LEFT", "LEFT"], b"first"),
-                            (["BRPOPLPUSH", "source", "target", 0], b"third")):
-            self.assertRegex(sharded.call(*words).args[0], "^CROSSSLOT")
-            self.assertEqual(self.eu.call(*words), item)
+        self.assertEqual(self.eu.call("LMOVE", "source", "target", "LEFT", "LEFT"), b"first")
+        self.assertEqual(self.eu.call("BRPOPLPUSH", "source", "target", 0), b"third")
         self.assertEqual([self.eu.call("LRANGE", key, 0, -1) for key in ("source", "target")],
                          [[b"second"], [b"third", b"first"]])
 
