@@ -32,20 +32,16 @@ struct OrderFixture : Fixture {
     }
     if (request.passes_holds && request.value.empty() && !region::stays_open(request))
       response.values = kept[request.key.bytes()];
-    if (region::stays_open(request)) has_dropped_drafts = region::arg::IsDryRun::of(request);
-    if (has_dropped_drafts) kept.clear();
     return response;
   }
   // Answers all requests, and returns their keys. A bar ends each round trip, and a star marks a bundle.
-  // A question mark follows a key that stays hidden. Dry runs and requests on open drafts are left out.
+  // Requests on open drafts are left out. The cluster is older than format 16, so groups commit in turn.
   Bytes rounds() {
     Bytes keys;
     while (!asked.empty()) {
       const size_t before = keys.size();
       for (const Connection::Asked& one : std::exchange(asked, {})) {
-        if (has_flag(one.request, region::TransactionFlag::goes_on))
-          keys += one.request.key.bytes() + "? ";
-        else if (!region::is_uncommitted(one.request) && !has_dropped_drafts)
+        if (!region::is_uncommitted(one.request))
           keys += one.request.key.bytes() + (region::arg::IsBundle::of(one.request) ? "* " : " ");
         answer(one, success_of(one.request));
       }
@@ -56,7 +52,6 @@ struct OrderFixture : Fixture {
   }
 
   std::map<Bytes, std::vector<Bytes>> kept;  // the replies that wait for the commit of an open draft
-  bool has_dropped_drafts = false;           // The next requests only end the locks of a dry run.
 };
 
 }  // namespace
@@ -128,16 +123,13 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"MULTI\nSET {g}a 1\nSET {g}b 1\nEXEC\nGET {g}a\nMULTI\nDEL {g}c\nEXEC\nGET d\n", "{g}a*|d|"},
       {"MULTI\nSET {g}a 1\nSET c 1\nSET {g}b 1\nEXEC\n", "c|{g}a|"},
       {"MULTI\nHSET job a 1\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q|"},
-      {"MULTI\nHSET job a 1\nRENAME a q\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q?|a|q|"},
+      {"MULTI\nHSET job a 1\nRENAME a q\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q|a|"},
       {"ZADD job 1 a\nZINCRBY q 1 job\n", "job|q|"},
-      {"MULTI\nRPUSH job 1\nRENAME a q\nSADD q job\nEXPIRE job 9\nEXEC\n", "job|q?|a|q|"},
-      {"MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nSET b 1\nEXEC\n", "q?|job|q|b|"},
+      {"MULTI\nRPUSH job 1\nRENAME a q\nSADD q job\nEXPIRE job 9\nEXEC\n", "job|q|a|"},
       {"MULTI\nSADD a 1\nSADD b 1\nSADD a 2\nEXEC\n", "b|a|"},
       {"SELECT 1\nMULTI\nSET a 1\nATOLL.QUORUM 0 0\nSET b 1\nEXEC\n", "a|b|"},
       {"SELECT 1\nMULTI\nSUNION a b\nHELLO 2\nSINTER b a\nEXEC\n", "a|b|"},
       {"SELECT 1\nMULTI\nMSET a 1 b 1\nHELLO 2\nSET c 1\nGET b\nEXEC\n", ""},
-      {"MULTI\nDEL j\nSADD q j\nRPUSH j 1\nHELLO 2\nDEL {j}2\nSADD {q}2 j\nRPUSH {j}2 1\nEXEC\n",
-       "q?|j|q|{q}2?|{j}2|{q}2|"},
       {"MULTI\nRENAME a b\nRENAME b c\nEXPIRE c 9\nEXEC\n", "c|b|a|"},
       {"MULTI\nCOPY a b\nDEL a\nEXPIRE b 9\nEXEC\n", "b|a|"},
       {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", ""},
@@ -201,35 +193,6 @@ TEST_CASE("order: an MSETEX has two faults, its error is that of Redis", "[resp]
   CHECK(f.output() == "-ERR invalid numkeys value\r\n-ERR syntax error\r\n");
 }
 
-TEST_CASE("order: a large MSETEX shares no key with its transaction, it takes no locks", "[resp]") {
-  Bytes pairs;
-  for (int number = 0; number < 300; ++number) pairs += " " + std::to_string(number) + " v";
-  OrderFixture f;
-  f.send_lines("MULTI\nMSETEX 300" + pairs + " EX 9\nEXEC\n");
-  CHECK(f.next().request.op == Op::set);
-}
-
-TEST_CASE("order: a transaction deletes and refills many keys, it takes one round trip", "[resp]") {
-  Bytes deletes, adds;
-  for (int number = 0; number < 100; ++number) {
-    deletes += "DEL " + std::to_string(number) + "\n";
-    adds += "SADD " + std::to_string(number) + " a\n";
-  }
-  OrderFixture f;
-  f.send_lines("MULTI\n" + deletes + adds + "EXEC\n");
-  CHECK(std::ranges::count(f.rounds(), '|') == 1);
-}
-
-TEST_CASE("order: a transaction has many writes without dry runs, each waits for the previous write",
-          "[resp]") {
-  Bytes lines;
-  for (int number = 0; number < 70; ++number)
-    lines += "MSET a" + std::to_string(number) + " v b" + std::to_string(number) + " v\n";
-  OrderFixture f;
-  f.send_lines("MULTI\n" + lines + "EXEC\n");
-  CHECK(std::ranges::count(f.rounds(), '|') == 70);
-}
-
 TEST_CASE("order: a transaction enqueues jobs, all jobs are committed before the queue", "[resp]") {
   const Bytes record = GENERATE("HSET j# a 1\nSADD all q\nLPUSH q #\nEXPIRE j# 9\n",
                                 "SADD all q\nDEL j#\nHSET j# a 1\nRPUSH q #\nHSET j# b 1\n");
@@ -248,53 +211,6 @@ TEST_CASE("order: a write of a bulk load fails, later entries still leave", "[re
   f.answer(f.next(), region::uncertain(Errc::unavailable, "lost"));
   f.send_lines(" job\n");
   CHECK(f.rounds() == "q|");
-}
-
-TEST_CASE("order: random transactions, no entry is visible before an earlier write", "[resp]") {
-  const std::vector<Bytes> forms{"SET # 1", "EXPIRE # 9", "SADD # 1", "RPUSH # 1", "COPY z # REPLACE"};
-  Prng dice(1);
-  for (int round = 0; round < 300; ++round) {
-    std::vector<std::pair<Bytes, char>> writes(2 + dice.next() % 6);
-    Bytes lines;
-    for (auto& [form, key] : writes) {
-      form = forms[dice.next() % forms.size()];
-      key = static_cast<char>('a' + dice.next() % 4);
-      lines += form + "\n";
-      std::ranges::replace(lines, '#', key);
-    }
-    OrderFixture f;
-    f.send_lines("MULTI\n" + lines + "EXEC\n");
-    const Bytes keys = f.rounds();  // A key's first request updates it, and its last request shows it.
-    INFO(lines << keys);
-    for (auto entry = writes.begin(); entry != writes.end(); ++entry)
-      for (auto job = writes.begin(); job != entry; ++job)
-        if ((entry->first == forms[2] || entry->first == forms[3]) && job->first != entry->first &&
-            job->second != entry->second)
-          REQUIRE(keys.find('|', keys.find(job->second)) < keys.rfind(entry->second));
-  }
-}
-
-TEST_CASE("order: the job of a hidden entry takes long, the entry's lock is renewed", "[resp]") {
-  OrderFixture f;
-  f.send_lines("MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nEXEC\n");
-  while (region::is_uncommitted(f.asked.front().request) ||
-         f.asked.front().request.value.find("RPUSH") == Bytes::npos) {
-    const Connection::Asked one = f.next();
-    f.answer(one, f.success_of(one.request));
-  }
-  f.get().tick({}, f.asked);
-  CHECK(f.rounds() == "job q?|q|");
-}
-
-TEST_CASE("order: a rival has taken the lock on a hidden entry's job, the job waits for its turn", "[resp]") {
-  OrderFixture f;
-  f.send_lines("MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nEXEC\n");
-  while (!f.asked.empty()) {
-    const Connection::Asked one = f.next();
-    const bool fails = one.request.passes_holds && one.request.value.find("RPUSH") != Bytes::npos;
-    f.answer(one, fails ? region::rejected(Errc::busy, "held") : f.success_of(one.request));
-  }
-  CHECK_THAT(f.output(), Catch::EndsWith("*3\r\n:1\r\n:1\r\n:1\r\n"));
 }
 
 TEST_CASE("order: many pushes and pops alternate on one key, they take two round trips", "[resp]") {
@@ -332,8 +248,11 @@ TEST_CASE("order: a write fails, entries are refused until the client can know o
   const Bytes entry = GENERATE("LPUSH q job\n", "PUBLISH q job\n", "MULTI\nSADD q job\nEXEC\n");
   OrderFixture f;
   f.send_lines(GENERATE("SET job 1\n", "MULTI\nSET job 1\nSET b 1\nEXEC\n") + entry);
-  f.answer(f.next(), region::uncertain(Errc::unavailable, "lost"));
-  CHECK(f.rounds().empty());
+  while (!f.asked.empty()) {
+    const Connection::Asked one = f.next();
+    CHECK((one.request.key == "job" || one.request.key == "b"));
+    f.answer(one, region::uncertain(Errc::unavailable, "lost"));
+  }
   CHECK_THAT(f.output(), Catch::Contains("UNAVAILABLE not carried out"));
   f.send_lines(entry);
   CHECK(f.rounds() == "q|");
