@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_expiry.h"
 #include "region/request/arguments.h"
 
 namespace atolldb::region {
@@ -20,6 +21,19 @@ constexpr size_t kLineBytesMax = 64U << 20, kLinePassingBytesMax = 8U << 20, kLi
 bool is_plain_push(const Request& operation) {
   return operation.op == Op::zadd ||
          ((operation.op == Op::lpush || operation.op == Op::rpush) && !arg::OnlyIfListExists::of(operation));
+}
+
+// Returns whether a blocked client has to run between an earlier step of a bundle, which has left the key
+// with this type, and the operation. Reads outside of groups promise no such order (rule 43).
+bool overtakes_blocked(const Request& operation, crdt::Type type, const GroupDraft& draft,
+                       const crdt::Replica& stored) {
+  if (type == crdt::Type::stream) return operation.op == Op::del;
+  if ((type != crdt::Type::list && type != crdt::Type::zset) || is_plain_push(operation)) return false;
+  if (reads_key(operation.op))
+    return stored.placement().group_of(operation.key).size() != operation.key.size();
+  return operation.op != Op::expire ||
+         (operation.expiry.gives_deadline() &&
+          expiry_time_of(operation.expiry, draft.stamp(), stored.lead()) <= draft.stamp().wall_ms());
 }
 }  // namespace
 
@@ -53,7 +67,17 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
 bool KeyBatch::admit(const Request& operation) {
   const AwaitedKeys& awaited = term_.work.awaited;
   if (!awaited.concerns_any()) return true;
-  if (runs_bundle_) note_in_bundle(operation);
+  if (runs_bundle_) {
+    note_in_bundle(operation);
+    if (pushed_.contains(operation.key) && type_of(operation.key) != crdt::Type::none) {
+      has_overtaken_move_ |= overtakes_blocked(operation, type_of(operation.key), batch.draft(), stored());
+      return true;
+    }
+    if (!reads_key(operation.op) && awaited.concerns(operation.key)) {
+      type_of(operation.key);  // The rest of this step may use the items that the step adds.
+      pushed_.insert(operation.key);
+    }
+  }
   const KeyLocks& locks = waits_.locks();
   if (!locks.yields_to_woken(running_->request) || running_->removal ||
       has_flag(running_->request, TransactionFlag::continues))
@@ -83,22 +107,12 @@ void KeyBatch::note_in_bundle(const Request& operation) {
   }
 }
 
-// Only the ports of a stretched region bundle a push with a later pop, or with a command such as LRANGE,
-// which then travels as a transaction (rule 50). Only DEL has to wait for the readers of a stream.
-bool KeyBatch::admit_in_bundle(const Request& request, bool is_independent) {
-  if (!waits_.locks().is_distant()) return true;
-  if (has_trait(request.op, op_table::kAddsItems) || request.op == Op::xadd) {
-    if (is_independent && term_.work.awaited.concerns(request.key)) pushed_.insert(request.key);
-    return true;
-  }
-  if (pushed_.empty()) return true;
-  const auto has_pushed_item = [&](KeyView key) {
-    return pushed_.contains(key) &&
-           (request.op == Op::del || batch.draft().peek_type(key) != crdt::Type::stream);
-  };
-  if (runs_script(request.op))
-    return std::ranges::none_of(declared_keys_of(request), has_pushed_item, &DeclaredKey::key);
-  return (is_independent && request.op == Op::expire) || !has_pushed_item(request.key);
+// The coordinator cannot tell the transactions of a bundle apart, so each request of a command counts as a
+// step of its own, and so does a whole script. A needless refusal only costs the sender round trips (rule
+// 50).
+bool KeyBatch::admit_in_bundle(const Request&, bool) {
+  for (const Key& key : pushed_) types_before_.erase(key);
+  return true;
 }
 
 bool KeyBatch::add_part(const Request& part) {
