@@ -7,6 +7,7 @@
 #include "crdt/base/ensure.h"
 #include "region/core/commit/retries.h"
 #include "region/core/routing/router.h"
+#include "region/core/state/patience.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::region {
@@ -39,12 +40,16 @@ Placed Router::forward(Job& job, NodeNumber to) {
       is_read(job.request.op) || (is_guarded(job.request) && !job.request.passes_holds);
   if (may_only_read && !node_.own.joining && partitions_.peek(job.partition) != nullptr)
     message.promised = partitions_.acceptor(job.partition).promise_for(to, node_.journal.durable);
-  if (job.unsure && is_inquiry(job.request))
-    work_.out.forward(to, message, inquiry_about(job.request));
-  else if (may_have_sources(job.request))
+  if (job.unsure && is_inquiry(job.request)) {
+    Request inquiry = inquiry_about(job.request);
+    // The inquiry queues behind its write, which may wait for up to a minute.
+    if (is_patient(job.request)) mark_as_patient(inquiry);
+    work_.out.forward(to, message, inquiry);
+  } else if (may_have_sources(job.request)) {
     scripts_.forward(to, message, job.request);
-  else
+  } else {
     work_.out.forward(to, message, job.request);
+  }
   job.request.forwarded = false;
   job.sent_to = to;
   job.to.trace.wait_for(slow::Cause::replica, node_.now.monotonic);

@@ -7,6 +7,7 @@
 #include "region/core/commit/retries.h"
 #include "region/core/routing/router.h"
 #include "region/core/routing/ways.h"
+#include "region/core/state/patience.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_move.h"
 #include "region/request/write_checks.h"
@@ -61,8 +62,10 @@ void Router::execute_and_keep(Job&& job, Coordinator& coordinator) {
   ReplyTo to = job.to;
   to.inquires = job.unsure;
   to.job = std::make_shared<Job>(std::move(job));
-  if (to.inquires) return coordinator.execute(inquiry_about(to.job->request), to, to.job->deadline);
-  coordinator.execute(to.job->request, to, to.job->deadline);
+  if (!to.inquires) return coordinator.execute(to.job->request, to, to.job->deadline);
+  Request inquiry = inquiry_about(to.job->request);
+  if (is_patient(to.job->request)) mark_as_patient(inquiry);
+  coordinator.execute(inquiry, to, to.job->deadline);
 }
 
 // A cancelled write waits until all open writes of its connection and key are decided, and then goes on with
