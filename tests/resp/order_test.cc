@@ -61,6 +61,8 @@ TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their 
       {"HGETALL a\nSMEMBERS b\nLRANGE c 0 -1\nZRANGE d 0 -1\nSUNION b e\n", "a*|"},
       {"XADD a * f v\nXREADGROUP GROUP g c STREAMS a >\nXRANGE a - +\nSMOVE b c m\n", "a*|"},
       {"LPUSH a 1\nRPOP a\nLPUSH b 1\nLMPOP 1 b LEFT\nZADD c 1 m\nDEL c\n", "a*|"},
+      {"RENAME a b\nCOPY b c\nSORT c STORE d\nMSETNX e 1 f 1\nGET e\n", "a*|"},
+      {"XGROUP CREATE a g 0\nXGROUP SETID a g 0\nXGROUP CREATECONSUMER a g c\nGET b\n", "a*|"},
   }));
   CAPTURE(lines);
   OrderFixture f;
