@@ -98,6 +98,10 @@ class Commands(ClusterTest):
 class Applications(SharedClusterTest):
     sites, nodes = SITES, 1
 
+    @classmethod
+    def prepare(cls):
+        wait_for_home(cls.cluster)  # A change of the coordinator fails watches, and forgets blocked clients.
+
     def setUp(self):
         super().setUp()
         self.clients = [self.connect(site) for site in self.cluster.regions]
@@ -132,21 +136,39 @@ class Applications(SharedClusterTest):
                 ("BLPOP {} 0", "RPUSH {} job", "LMPOP 1 {} LEFT", None),
                 ("BLPOP {} 0", "RPUSH {} job", "LLEN {}", 0), ("BLPOP {} 0", "RPUSH {} job", "LREM {} 0 job", 0),
                 ("BLPOP {} 0", "RPUSH {} job", "EVAL return(redis.call([[LPOP]],KEYS[1])) 1 {}", None),
+                ("BLPOP {} 0", "EVAL redis.call([[RPUSH]],KEYS[1],[[job]]) 1 {}", "LPOP {}", None),
+                ("BLPOP {} 0", "EVAL redis.call([[RPUSH]],KEYS[1],[[job]]) 1 {}",
+                 "EVAL return(redis.call([[LLEN]],KEYS[1])) 1 {}", 0),
+                ("BLPOP {} 0", "MULTI;RPUSH {} job;EXEC", "LPOP {}", None),
+                ("BLPOP {} 0", "RPUSH source job;LMOVE source {} LEFT LEFT", "LPOP {}", None),
+                ("BLPOP {} 0", "RPUSH source job;RENAME source {}", "LLEN {}", 0),
+                ("BLPOP {} 0", "RPUSH {} job", "EXPIRE {} 0", 0),
                 ("XREAD BLOCK 0 STREAMS {} $", "XADD {} * name job", "DEL {}", 1)):
             with self.subTest(push=push, removal=removal):
                 worker.send(*blocks.format("awaited").split())
                 await_blocked(worker_site := self.connect("us"), 1)
                 worker_site.call("SET", "other", 1)  # The worker's wait reaches the coordinator first.
-                lines = ("SET other 2", push, removal, "SET other 3")
+                lines = ("SET other 2", *push.split(";"), removal, "SET other 3")
                 client.socket.sendall("".join(line.format("awaited") + "\r\n" for line in lines).encode())
-                self.assertEqual([client.read() for _ in lines][2], left)
-                self.assertIn("job", str(worker.read()))
+                reply = [client.read() for _ in lines][-2]
+                if reply != left:
+                    client.call("RPUSH", "awaited", "release")  # Otherwise the worker would block the next case.
+                self.assertEqual((reply, "job" in str(worker.read())), (left, True))
+
+    def test_pipelined_commands_on_several_keys_keep_their_order(self):
+        steps = (("RPUSH from 2 1", 2), ("RENAME from to", "OK"), ("COPY to copy", 1), ("SORT copy STORE sorted", 2),
+                 ("MSETNX one 1 two 2", 1), ("MSETNX two 0 three 3", 0), ("RENAMENX to copy", 0),
+                 ("SET weight:1 9", "OK"), ("SORT sorted BY weight:*", [b"2", b"1"]),
+                 ("XGROUP CREATE events group 0 MKSTREAM", "OK"), ("XGROUP CREATECONSUMER events group one", 1),
+                 ("EXISTS from to three", 1))
+        self.clients[1].socket.sendall("".join(line + "\r\n" for line, _ in steps).encode())
+        self.assertEqual([(line, self.clients[1].read()) for line, _ in steps], list(steps))
 
     def test_the_slow_log_allows_for_the_distance(self):
         client, name = self.clients[0], "slowlog-log-slower-than"
         self.assertEqual(client.call("CONFIG", "GET", name), [name.encode(), b"610000"])
         self.addCleanup(client.call, "CONFIG", "SET", name, 610_000)
-        client.call("CONFIG", "SET", name, 10_000)
+        client.call("CONFIG", "SET", name, 5_000)  # This is half of a round trip.
         client.call("INCR", "timed")
         self.assertEqual(client.call("SLOWLOG", "GET", 1)[0][3][:2], [b"incr", b"timed"])
 

@@ -3,6 +3,8 @@
 #include <deque>
 #include <map>
 
+#include "region/request/request_transaction.h"
+#include "tests/sim/redis_client.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {
@@ -189,6 +191,72 @@ void scripts_exceed_capacity(uint64_t seed) {
   expect(s.status(s.x)["overloaded"] == true, "the status hides the long waits");
 }
 
+// The connection to the coordinator breaks while the scripts wait, so their inquiries queue behind them.
+void inquiries_wait_behind_scripts(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed);
+  options.clears.at_once_max = 1;
+  ReplicaStage s(options);
+  for (const uint32_t machine : {s.x, s.y, s.z}) s.world.set_sync_time(machine, Duration::millis(120));
+  s.world.at(s.world.now() + Duration::seconds(1),
+             [&s] { s.world.network().renew(s.world.now(), s.y, s.x); });
+  const Instant began = s.world.now();
+  expect(queue_scripts(s, s.y, 200, region::kDeadlineDefaultMs, true)[region::Outcome::rejected] == 0,
+         "a script of a Redis client is refused after its connection has broken");
+  expect(s.world.now() - began > Duration::seconds(15), "the scripts do not outlast an inquiry's timeout");
+}
+
+WorldOptions whole_databases(uint64_t seed) {
+  WorldOptions out = ReplicaStage::options(seed);
+  out.by_slots = true;
+  out.whole_databases = UINT16_MAX;
+  return out;
+}
+
+// Each script has a queue of its own, and waits for the key that all of them share.
+void scripts_share_further_key(uint64_t seed) {
+  constexpr size_t kScripts = 100;
+  WorldOptions options = whole_databases(seed);
+  options.clears.at_once_max = 1;
+  ReplicaStage s(options);
+  for (const uint32_t machine : {s.x, s.y, s.z}) s.world.set_sync_time(machine, Duration::millis(120));
+  std::vector<ReplicaStage::Answer> answers;
+  for (size_t i = 0; i < kScripts; ++i) {
+    region::Request script = s.request(region::Op::script, std::to_string(i),
+                                       "for i=1,3000 do end return redis.call('INCR',KEYS[2])");
+    region::use_group(script, {});
+    region::declare_key(script, script.key);
+    region::declare_key(script, Key("counter"));
+    script.deadline_ms = region::kDeadlineDefaultMs;
+    answers.push_back(s.start(s.x, std::move(script), Duration::millis(1)));
+  }
+  s.world.run_for(Duration::seconds(7));
+  const auto count = [&answers](region::Outcome outcome) {
+    return std::ranges::count(answers, outcome, [](const auto& answer) { return answer->outcome; });
+  };
+  expect(count(region::Outcome::unknown) == 0, "overload ends a write as UNKNOWN");
+  expect(count(region::Outcome::done) >= 10 && count(region::Outcome::rejected) > 0,
+         "scripts outlast their clients' timeouts");
+  expect(s.get(s.x, "counter") == std::to_string(count(region::Outcome::done)),
+         "a refused script has an effect");
+}
+
+// Three requests arrive together. The first one keeps the event loop busy, so the second waits for a turn.
+void transaction_waits_for_loop(uint64_t seed) {
+  WorldOptions options = whole_databases(seed);
+  options.clears.at_once_max = crdt::kClearedAtOnceMax;
+  ReplicaStage s(options);
+  RedisClient redis(s.world);
+  RedisReply last;
+  s.world.pause(s.x);
+  redis.send(s.y, "MULTI\nEVAL \"for i=1,4000000 do end\" 1 busy\nEXEC", [](const RedisReply&) {});
+  redis.send(s.y, "MULTI\nSET job new\nRPUSH log first\nEXEC", [](const RedisReply&) {});
+  redis.send(s.y, "RPUSH log second", [&last](const RedisReply& reply) { last = reply; });
+  s.world.run_for(Duration::millis(20));
+  s.world.resume(s.x);
+  s.world.run_for(Duration::seconds(1));
+  expect(last.words == std::vector<Bytes>{"2"}, "a write overtakes a transaction at its further key");
+}
+
 // Many connections keep two seconds of work waiting.
 void many_loaders_are_slowed(uint64_t seed) {
   OverloadStage s(seed);
@@ -297,6 +365,9 @@ const std::map<std::string_view, void (*)(uint64_t)>& all_overload_runs() {
       {"overload: bulk load", bulk_load_is_slowed},
       {"overload: burst", burst_is_served},
       {"overload: scripts", scripts_exceed_capacity},
+      {"overload: inquiries", inquiries_wait_behind_scripts},
+      {"overload: further key", scripts_share_further_key},
+      {"overload: deferred transaction", transaction_waits_for_loop},
       {"overload: failover", writes_meet_failover},
       {"overload: stuck writes", stuck_writes_fill_window},
       {"overload: large reads", large_reads_take_turns},

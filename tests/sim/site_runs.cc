@@ -209,6 +209,28 @@ void expect_rate(uint64_t seed, const QueueLoad& load) {
   expect(error.empty() && percent >= load.percent_min, result);
 }
 
+// A transaction meets the item while the distant worker is on its way. The renewal of a wait can also wake
+// the worker at the home site, but each of the two nodes renews its wait in at most one of the rounds.
+void expect_oldest_worker_first(uint64_t seed) {
+  constexpr size_t kRounds = 5;
+  SiteStage at(queue_sites(seed));
+  RedisClient redis(at.world);
+  size_t served = 0;
+  const auto send = [&](uint32_t machine, const Bytes& lines, size_t round, int64_t pause_ms) {
+    redis.send(machine, numbered(lines, round), [&served, machine](const RedisReply& reply) {
+      served += machine != 0 && reply.words.size() == 2 ? 1U : 0U;
+    });
+    at.world.run_for(Duration::millis(pause_ms));
+  };
+  for (size_t round = 0; round < kRounds; ++round) {
+    send(1, "BLPOP jobs# 0", round, 300);
+    send(0, "BLPOP jobs# 0", round, 300);
+    send(0, "RPUSH jobs# job", round, kQueueRoundTripMs * 3 / 2);
+    send(0, "MULTI\nSET seen 1\nLLEN jobs#\nEXEC", round, 600 - kQueueRoundTripMs * 3 / 2);
+  }
+  expect(served >= kRounds - 2, "a single request lets a worker overtake one that has waited longer");
+}
+
 }  // namespace
 
 void producers_share_round_trips(uint64_t seed) {
@@ -263,6 +285,7 @@ void pops_alternate_with_requests(uint64_t seed) {
            one.request + " is right " + std::to_string(served) + " times, and the workers have " +
                std::to_string(items.size()) + " items");
   }
+  expect_oldest_worker_first(seed);
 }
 
 void sites_survive_faults(uint64_t seed) {
