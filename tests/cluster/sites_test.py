@@ -145,6 +145,7 @@ class Applications(SharedClusterTest):
                 ("BLPOP {} 0", "RPUSH {} job", "EXPIRE {} 0", 0),
                 ("XREAD BLOCK 0 STREAMS {} $", "XADD {} * name job", "DEL {}", 1)):
             with self.subTest(push=push, removal=removal):
+                client.call("DEL", "awaited")
                 worker.send(*blocks.format("awaited").split())
                 await_blocked(worker_site := self.connect("us"), 1)
                 worker_site.call("SET", "other", 1)  # The worker's wait reaches the coordinator first.
