@@ -248,7 +248,8 @@ void transaction_waits_for_loop(uint64_t seed) {
   RedisClient redis(s.world);
   RedisReply last;
   s.world.pause(s.x);
-  redis.send(s.y, "MULTI\nEVAL \"for i=1,4000000 do end\" 1 busy\nEXEC", [](const RedisReply&) {});
+  redis.send(s.y, "MULTI\nSET busy 1\nEVAL \"for i=1,4000000 do end\" 1 busy\nEXEC",
+             [](const RedisReply&) {});
   redis.send(s.y, "MULTI\nSET job new\nRPUSH log first\nEXEC", [](const RedisReply&) {});
   redis.send(s.y, "RPUSH log second", [&last](const RedisReply& reply) { last = reply; });
   s.world.run_for(Duration::millis(20));
