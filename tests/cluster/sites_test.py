@@ -161,6 +161,8 @@ class Applications(SharedClusterTest):
                  ("MSETNX one 1 two 2", 1), ("MSETNX two 0 three 3", 0), ("RENAMENX to copy", 0),
                  ("SET weight:1 9", "OK"), ("SORT sorted BY weight:*", [b"2", b"1"]),
                  ("XGROUP CREATE events group 0 MKSTREAM", "OK"), ("XGROUP CREATECONSUMER events group one", 1),
+                 ("ZADD window 1 a 2 b", 2), ("ZREMRANGEBYSCORE window 0 1", 1), ("XADD events 1 a b", b"1-0"),
+                 ("XTRIM events MAXLEN 0", 1), ("XGROUP DESTROY events group", 1), ("ZCARD window", 1),
                  ("EXISTS from to three", 1))
         self.clients[1].socket.sendall("".join(line + "\r\n" for line, _ in steps).encode())
         self.assertEqual([(line, self.clients[1].read()) for line, _ in steps], list(steps))

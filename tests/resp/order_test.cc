@@ -63,6 +63,7 @@ TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their 
       {"LPUSH a 1\nRPOP a\nLPUSH b 1\nLMPOP 1 b LEFT\nZADD c 1 m\nDEL c\n", "a*|"},
       {"RENAME a b\nCOPY b c\nSORT c STORE d\nMSETNX e 1 f 1\nGET e\n", "a*|"},
       {"XGROUP CREATE a g 0\nXGROUP SETID a g 0\nXGROUP CREATECONSUMER a g c\nGET b\n", "a*|"},
+      {"ZREMRANGEBYSCORE a 0 1\nXTRIM b MAXLEN 1\nXGROUP DESTROY b g\nZCARD a\n", "a*|"},
   }));
   CAPTURE(lines);
   OrderFixture f;
@@ -70,6 +71,26 @@ TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their 
   f.node.bundles_pops = [] { return true; };
   f.send_lines("SELECT 1\n" + lines);
   CHECK(f.rounds() == expected);
+}
+
+TEST_CASE("order: a pipelined removal is too large for a transaction, it goes on in portions", "[resp]") {
+  const auto [line, op] = GENERATE(table<Bytes, Op>({{"ZREMRANGEBYRANK a 0 -1", Op::zremrange},
+                                                     {"XTRIM a MAXLEN 0", Op::xtrim},
+                                                     {"XGROUP DELCONSUMER a g c", Op::xgroup}}));
+  OrderFixture f;
+  f.node.stretched = true;
+  f.node.bundles_pops = [] { return true; };
+  f.send_lines("SELECT 1\n" + line + "\nDEL a\n");
+  for (const bool is_bundle : {true, false}) {
+    REQUIRE(f.asked.size() == 1);
+    CHECK(region::arg::IsBundle::of(f.asked.front().request) == is_bundle);
+    f.answer(f.next(), region::rejected(Errc::too_large, "large"));
+  }
+  REQUIRE(f.asked.size() == 1);
+  CHECK(f.asked.front().request.op == op);
+  f.answer(f.next(), Response{.number = 7});
+  CHECK(f.rounds() == "a|");
+  CHECK(f.output() == "+OK\r\n:7\r\n:1\r\n");
 }
 
 TEST_CASE("order: a stretched cluster has an older node, a pop does not join the bundle of a push",

@@ -1,7 +1,6 @@
 #include "region/resp/connection/lone_command.h"
 
 #include <algorithm>
-#include <array>
 
 #include "region/resp/connection/request_order.h"
 #include "region/resp/dispatch/one_group.h"
@@ -16,8 +15,6 @@ namespace {
 // This extends the timeout, because large commands on one key run one at a time and may each take seconds.
 constexpr uint32_t kLonePatienceMs = 30'000;
 constexpr size_t kOneRequestBytesMax = 1U << 20;
-// The other subcommands of XGROUP remove any number of pending entries.
-constexpr std::array kBoundedGroupChanges{"create", "createconsumer", "setid"};
 
 bool is_large_zadd(const Command& command, const std::vector<BytesView>& words) {
   return command.has(Command::kPortions) && words.size() > 2 + 2 * kElementsAtOnce;
@@ -44,15 +41,11 @@ bool stores_into_source(const Command& command, const std::vector<BytesView>& wo
   return std::ranges::count(keys, keys.front()) > 1;
 }
 
-// Returns whether the arguments of a write bound its work, so that it fits into a transaction.
-bool is_bounded_write(const Command& command, const std::vector<BytesView>& words) {
-  if (command.has(Command::kPops | Command::kOnConsumers) ||
-      (command.has(Command::kEnqueues) && command.has(Command::kMoves)))
-    return true;
+// Returns whether a write fits into a transaction, or can go on in portions while its pipeline waits
+// (run_at_coordinator()).
+bool may_write_in_pipeline(const Command& command, const std::vector<BytesView>& words) {
   if (command.is_in("string")) return combines_keys(command) && words.size() <= kElementsAtOnce;
-  const auto is_subcommand = [&words](const char* name) { return equals(words[1], name); };
-  return command.is_in("stream") && !command.subcommands.empty() &&
-         std::ranges::any_of(kBoundedGroupChanges, is_subcommand);
+  return command.has(Command::kPops | Command::kLooksFirst) || command.is_in("stream");
 }
 
 }  // namespace
@@ -77,22 +70,21 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
   return is_lone ? Isolation::lone_command : Isolation::none;
 }
 
-// A write does not join if it may have to go on in portions, after it has proved too large for a transaction.
-// An older coordinator would let a joined command take the item that its bundle has pushed for a blocked
-// client.
+// A command that stores a large combination has to restart as a lone command, so it does not join. An older
+// coordinator would let a joined command take the item that its bundle has pushed for a blocked client.
 bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
                     const Node& node) {
   if (!node.stretched || command.routine == nullptr || session.tracking || !node.bundles_pops() ||
       command.has(Command::kScript) || is_atolls_own(command))
     return false;
-  // The ranges of these two types count as one step, but ask for further pages if they are long.
+  // The ranges of these two types and XTRIM count as one step, but ask again if they are long.
   const bool may_page =
-      command.has(Command::kReadOnly) && (command.is_in("sorted-set") || command.is_in("stream"));
+      command.is_in("stream") || (command.has(Command::kReadOnly) && command.is_in("sorted-set"));
   if (command.has(Command::kOneStep) && !may_page) return false;
   const auto is_block = [](BytesView word) { return equals(word, "block"); };
   if (command.has(Command::kBlocks) && (!command.is_in("stream") || std::ranges::any_of(words, is_block)))
     return false;
-  return (command.has(Command::kReadOnly | Command::kIsolated) || is_bounded_write(command, words)) &&
+  return (command.has(Command::kReadOnly | Command::kIsolated) || may_write_in_pipeline(command, words)) &&
          Transaction::bytes_of(words) <= kOneRequestBytesMax &&
          key_of_sole_group(command, words, session.database, node.placement).has_value();
 }

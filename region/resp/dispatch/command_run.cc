@@ -47,7 +47,12 @@ void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
   c.is_buffered = site == RunsOn::locked_keys;
   if (site != RunsOn::coordinator) return c.run(command.routine(c, node));
   if (!c.session->write_checks.empty()) return c.run(run_checked(c, node));
-  c.may_split = command.has(Command::kEachKey) && command.has(Command::kClears) && node.has_format_15();
+  // Only a removal that has joined a pipeline (joins_pipeline()) runs here with one key.
+  const bool removes_items = command.has(Command::kWrite) && !may_name_several_keys(command) &&
+                             !command.has(Command::kPops | Command::kBlocks | Command::kOnConsumers) &&
+                             (command.is_in("sorted-set") || command.is_in("stream"));
+  const bool deletes_keys = command.has(Command::kEachKey) && command.has(Command::kClears);
+  c.may_split = (removes_items || deletes_keys) && node.has_format_15();
   c.run(run_at_coordinator(c, node));
 }
 

@@ -90,11 +90,16 @@ bool splits_after(const Conversation& c, const Response& response) {
   return c.may_split && response.outcome == region::Outcome::rejected && response.code == Errc::too_large;
 }
 
-// The delete of a single key has no size limit (rule 90).
+// The delete of a single key has no size limit (rule 90), and neither has a removal in portions.
 Routine run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
   Response response = co_await c.ask_replies(call);
   if (!splits_after(c, response)) co_return write_last_reply(c, std::move(response));
+  if (const Command& command = *find_command(c.words.front()); !command.has(Command::kEachKey)) {
+    c.may_restart = false;
+    for (Routine portions = command.routine(c, node); portions.proceed();) co_await std::suspend_always();
+    co_return;
+  }
   int64_t deleted = 0;
   for (size_t at = 1; at < c.words.size(); ++at) {
     response = co_await c.ask(request_of(Op::del, c.words[at]));
