@@ -120,7 +120,7 @@ class DefaultDatabase(SharedClusterTest):
             client.call("RPUSH", "jobs", 1)
             self.assertNotIn("--whole", warnings())
             client.call("EVAL", "redis.call('RPOPLPUSH', 'jobs', 'taken')", 0)
-            self.assertRegex(warnings(), "run EVAL.*database 0.*--whole")
+            self.assertRegex(warnings(), "run EVAL, but.*database 0.*--whole")
             self.assertRegex(warnings(server.file), "has lists.*database 0.*--whole")
             client.call("MOVE", "taken", 1)
             self.assertNotIn("--whole", warnings() + warnings(server.file))
