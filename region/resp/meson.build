@@ -97,6 +97,7 @@ resp_lib = static_library('resp',
   'connection/pipeline_restarts.cc',
   'connection/pipeline_turns.cc',
   'cluster/sentinel_commands.cc',
+  'transactions/shared_commits.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [pch['base'], request_dep, services_dep, rdb_dep, json_dep, openssl_dep])
@@ -106,6 +107,7 @@ resp_with_canaries = files(
   'connection/read_ahead.cc',
   'connection/request_order.cc',
   'dispatch/refusal_check.cc',
+  'transactions/execution_sharing.cc',
   'transactions/two_phase_commit.cc',
 )
 resp_with_canaries_lib = static_library('resp_with_canaries', resp_with_canaries,

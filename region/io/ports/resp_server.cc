@@ -13,6 +13,7 @@
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
 #include "region/resp/cluster/sentinel.h"
+#include "region/resp/transactions/shared_commits.h"
 
 namespace atolldb::region {
 namespace {
@@ -45,6 +46,7 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
       next_tick_(now_ + kTick),
       started_(now_),
       scratch_(std::make_unique_for_overwrite<char[]>(kScratchBytes)) {
+  node_.shared_commits = std::make_shared<resp::SharedCommits>();
   node_.figures = [this] { return figures(); };
   node_.clients = [this] { return clients(); };
   node_.end_client = [this](const resp::Session& session) {
@@ -241,6 +243,12 @@ void RespServer::reply(const node::ClientId& to, Response&& response) {
 
 void RespServer::flush(Instant now) {
   set_now(now);
+  while (node_.shared_commits->has_woken())
+    for (const uint64_t handle : node_.shared_commits->take_woken())
+      if (Peer* peer = peers_.find(Name::unpack(handle))) {
+        peer->connection.resume_transaction(peer->asked);
+        took(*peer);
+      }
   while (node_.tracker->has_woken()) wake_caches();
   if (!node_.monitors.empty()) feed_monitors();
   while (!to_write_.empty()) write();  // Sending frees room, so more commands may run and reply.

@@ -41,6 +41,8 @@ class Connection {
   // Continues after the node's Tracker has woken this connection. Returns false if an invalidation cannot be
   // delivered in time, so that the client has to be disconnected at once.
   bool wake(std::vector<Asked>& asked);
+  // Continues the transaction that has waited for another connection's commit (shared_commits.h).
+  void resume_transaction(std::vector<Asked>& asked) { answer(first_slot(), 0, {}, asked); }
   // Writes a monitor's lines, unless they have to follow a reply. Returns false if too many are unread.
   bool show(Monitor& monitor);
   // Returns the output in order. The owner reports with set_unwritten() how much of it is still unsent.

@@ -175,6 +175,12 @@ class Conversation {
     begin(std::move(one));
     return Awaiter{*this};
   }
+  // Suspends the command without a request. The driver resumes it by answering the number 0.
+  auto await_other_connection() {
+    auto awaiter = ask({});
+    sent_ = 1;
+    return awaiter;
+  }
   // Asks for one page after the other. The answer has the values of all pages, or is the first failure. The
   // pages show one state if they are read inside a transaction (lone_command.h).
   auto ask_pages(Request&& first) {

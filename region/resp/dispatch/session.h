@@ -109,6 +109,7 @@ struct NodeFigures {
 };
 
 class Sentinel;
+class SharedCommits;
 
 struct Node {
   std::string name, region, cluster, version, topology_file;
@@ -137,6 +138,8 @@ struct Node {
   std::function<bool()> keeps_drafts_open = [] { return true; };
   // Returns whether all nodes can prepare updates, so that a transaction on several groups is atomic.
   std::function<bool()> commits_across_groups = [] { return false; };
+  // If this is set, the owner of the connections has to resume those that it names (shared_commits.h).
+  std::shared_ptr<SharedCommits> shared_commits;
   // Returns false while some node may be too old for RENAME, COPY and SORT.
   std::function<bool()> copies_keys = [] { return true; };
   // Returns whether all nodes know arg::StoredTimes, arg::SourceIndex and the commands of version 0.6.

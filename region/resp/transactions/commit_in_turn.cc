@@ -7,12 +7,11 @@
 #include <utility>
 
 #include "region/request/refusals.h"
+#include "region/resp/transactions/key_commands.h"
 
 namespace atolldb::resp {
 
 namespace {
-
-bool moves_from_first_key(const Command& command) { return command.has(Command::kMoves | Command::kSwaps); }
 
 // A relay is a source that is also the destination of another command.
 enum class Turn : uint8_t { read, write, entry, relay, source };

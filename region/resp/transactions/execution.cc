@@ -114,6 +114,7 @@ Routine Execution::run_within(Conversation& c, const Node& node, std::optional<K
   Execution execution(std::move(transaction), *c.session, node);
   execution.woken_for_ = woken_for;
   execution.retries_commit_ = true;
+  execution.may_share_ = false;
   const region::Who user = std::exchange(c.who, region::kNodeItself);
   while (!execution.write_next(reply)) {
     execution.begin_step(true);
@@ -350,15 +351,19 @@ Routine Execution::fetch_replies(Conversation& c) {
 
 // -- Several groups
 
-Routine Execution::run_groups(Conversation& c) {
+// Leaves the last attempt in `locked`. An attempt for which `may_commit` returns false fails without an
+// effect.
+Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
+                                 bool (*may_commit)(const LockedGroups&)) {
   const LockedGroups::Context context{plan_, node_, grant_, rights_, c.reply.protocol(), woken_for_};
-  std::optional<LockedGroups> locked;
   c.asked_at_once = kCommitRequestsAtOnce;
   c.renewals = [&locked] { return locked->renewals(); };
   for (int attempt = 1;; ++attempt) {
     locked.emplace(context, running_, c.random);
-    for (Routine running = locked->run(c, attempt == 1 && !plan_.is_lone()); running.proceed();)
+    for (Routine running = locked->run(c, attempt == 1 && counts_commands); running.proceed();)
       co_await std::suspend_always();
+    if (!locked->has_failed() && may_commit != nullptr && !may_commit(*locked))
+      locked->failure = region::rejected(Errc::too_large, kNoRoomForReplies);
     if (!locked->has_failed())
       for (Routine commit = locked->has_two_phases() ? commit_in_two_phases(c, *locked)
                                                      : commit_in_turn(c, plan_, running_, *locked);
@@ -373,7 +378,6 @@ Routine Execution::run_groups(Conversation& c) {
     if (!may_pass || !retries_commit_ || attempt == kCommitAttemptsMax) break;
   }
   c.renewals = nullptr;
-  end_groups(*locked);
 }
 
 void Execution::end_groups(LockedGroups& locked) {

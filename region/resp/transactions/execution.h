@@ -21,6 +21,7 @@
 #include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/transactions/group_step.h"
 #include "region/resp/transactions/locked_groups.h"
+#include "region/resp/transactions/shared_commits.h"
 #include "region/resp/transactions/transaction_messages.h"
 #include "region/resp/transactions/transaction_replies.h"
 
@@ -93,6 +94,10 @@ class Execution {
 
   Routine run_group(Conversation& c);
   Routine run_groups(Conversation& c);
+  Routine commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
+                        bool (*may_commit)(const LockedGroups&) = nullptr);
+  Routine lead_commit(Conversation& c, const SharedCommits::Member& leader);
+  void take_shared_replies(SharedCommits::Member& member, Session& session);
   void end_groups(LockedGroups& locked);
   void take_replies(GroupReplies&& replies, Response&& response);
   void fail_group(GroupReplies& replies, const Failure& error);
@@ -119,6 +124,7 @@ class Execution {
   std::optional<KeyView> woken_for_;
   int attempt_ = 1;
   bool retries_commit_;       // A commit across groups that has failed with BUSY is repeated within its step.
+  bool may_share_ = true;     // Such a commit may be shared with other connections.
   bool any_done_ = false;     // A command was executed, or may have been.
   bool has_changed_ = false;  // A command may have changed something, so the reply cannot be null.
   bool has_checked_watches_ = false, watch_failed_ = false;

@@ -33,6 +33,9 @@ inline bool combines_keys(const Command& command) {
   return may_name_several_keys(command) &&
          !command.has(Command::kScript | Command::kAtOnce | Command::kEachKey);
 }
+inline bool moves_from_first_key(const Command& command) {
+  return command.has(Command::kMoves | Command::kSwaps);
+}
 // Returns whether a command that combines keys stores its result, which needs a draft if it is large.
 inline bool stores_combination(const Command& command) {
   return command.has(Command::kWrite) &&

@@ -1,0 +1,167 @@
+#include "region/resp/transactions/shared_commits.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "region/resp/transactions/key_commands.h"
+#include "region/resp/waits/held_replies.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+using Member = SharedCommits::Member;
+using State = Member::State;
+
+// A larger transaction gains little by sharing, and would delay the small ones.
+constexpr size_t kMemberGroupsMax = 64, kMemberBytesMax = 256U << 10;
+constexpr size_t kMembersMax = 256, kCommitBytesMax = 2U << 20;
+constexpr const char* kLeaderHasGone = "the connection that committed this transaction has been closed";
+
+// The requests of these sessions carry something of their own, or their replies wait for something.
+bool needs_own_requests(const Session& session, const Node& node) {
+  return session.id == 0 || session.tracking || session.continued || session.timeout_ms != 0 ||
+         regions_required(session, node) > 1;
+}
+
+void note_piece(Member::Use& use, const Command& command, const Piece& piece) {
+  const bool combines = piece.combined_keys > 0;
+  const bool is_source = combines && (!writes_key_at(command, piece.key_word - 1) ||
+                                      (piece.key_word == 1 && moves_from_first_key(command)));
+  const bool adds = command.entry != EntryKind::none && !is_source;
+  use.feeds = use.feeds || (!command.is_in("set") && (adds || (combines && !is_source)));
+  use.only_adds = use.only_adds && adds;
+}
+
+bool feeds_any(const Member& member) { return std::ranges::any_of(member.uses, &Member::Use::feeds); }
+
+}  // namespace
+
+std::optional<Member> SharedCommits::try_make_member(const TransactionPlan& plan, const Step& step,
+                                                     std::shared_ptr<const Transaction> transaction,
+                                                     const Session& session, const Node& node) {
+  if (step.checks_watches || step.groups.size() > kMemberGroupsMax ||
+      transaction->bytes() > kMemberBytesMax || (plan.is_lone() && step.combining.empty()) ||
+      needs_own_requests(session, node))
+    return std::nullopt;
+  Member member{session.endpoint.handle,
+                {session.who, session.protocol, session.database, session.r, session.w, plan.is_lone()},
+                std::move(transaction)};
+  for (const GroupCommands& group : step.groups) {
+    Member::Use& use = member.uses.emplace_back(Member::Use{Key(plan.group_of(group.key))});
+    for (const Piece& piece : group.pieces) {
+      const Command& command = *plan.commands()[piece.command].command;
+      if (piece.left_out != 0 || command.keys.empty() || command.has(Command::kScript) ||
+          is_atolls_own(command) || plan.database_of(piece.command) != session.database)
+        return std::nullopt;
+      note_piece(use, command, piece);
+      member.commands.push_back(piece.command);
+    }
+  }
+  std::ranges::sort(member.commands);
+  const auto repeated = std::ranges::unique(member.commands);
+  member.commands.erase(repeated.begin(), repeated.end());
+  return member;
+}
+
+// -- Tickets
+
+SharedCommits::Ticket::Ticket(SharedCommits& commits, Member&& member)
+    : commits_(commits), member_(std::make_shared<Member>(std::move(member))) {
+  if (Member* leader = commits_.find_leader_for(*member_)) {
+    leader->followers.push_back(member_);
+    return;
+  }
+  member_->members = {member_.get()};
+  commits_.lead(*member_);
+}
+
+SharedCommits::Ticket::~Ticket() {
+  if (!member_->members.empty()) commits_.end_commit(*member_);
+  member_->state = State::gone;
+}
+
+// If a commit fails, the region is probably in trouble. Transactions that went on taking turns would then
+// wait for one timeout after the other.
+void SharedCommits::Ticket::dismiss() const {
+  for (const std::shared_ptr<Member>& rider : member_->riders)
+    if (rider->state == State::riding) rider->state = State::alone;
+  for (const std::shared_ptr<Member>& follower : std::exchange(member_->followers, {}))
+    commits_.wake(follower, State::alone);
+}
+
+// -- Commits
+
+Member* SharedCommits::find_leader_for(const Member& member) const {
+  for (const Member::Use& use : member.uses)
+    for (auto [at, end] = leaders_.equal_range(KeyView(use.group)); at != end; ++at)
+      if (at->second->settings == member.settings) return at->second;
+  return nullptr;
+}
+
+void SharedCommits::lead(Member& leader) {
+  leader.state = State::leading;
+  std::set<KeyView, KeyLess> groups;
+  for (const Member* member : leader.members)
+    for (const Member::Use& use : member->uses)
+      if (groups.emplace(use.group).second) leaders_.emplace(use.group, &leader);
+}
+
+// Redis serves blocked clients between two transactions, and a shared commit has no such moment. No member
+// may therefore read or take the items that an earlier member has added. Members that add nothing run first.
+void SharedCommits::lead_next(std::deque<std::shared_ptr<Member>>&& waiting) {
+  std::erase_if(waiting, [](const auto& member) { return member->state == State::gone; });
+  if (waiting.empty()) return;
+  const std::shared_ptr<Member> leader = waiting.front();
+  std::set<KeyView, KeyLess> fed;
+  const auto overtakes = [&fed](const Member::Use& use) { return !use.only_adds && fed.contains(use.group); };
+  size_t bytes = 0;
+  for (std::shared_ptr<Member>& member : waiting) {
+    if (leader->members.size() == kMembersMax || bytes > kCommitBytesMax ||
+        (feeds_any(*member) && std::ranges::any_of(member->uses, overtakes))) {
+      leader->followers.push_back(std::move(member));
+      continue;
+    }
+    for (const Member::Use& use : member->uses)
+      if (use.feeds) fed.emplace(use.group);
+    bytes += member->transaction->bytes();
+    member->state = State::riding;
+    leader->members.push_back(member.get());
+    if (member != leader) leader->riders.push_back(std::move(member));
+  }
+  std::ranges::stable_partition(leader->members, [](const Member* member) { return !feeds_any(*member); });
+  lead(*leader);
+  woken_.push_back(leader);
+}
+
+void SharedCommits::end_commit(Member& leader) {
+  for (const Member* member : std::exchange(leader.members, {}))
+    for (const Member::Use& use : member->uses)
+      for (auto [at, end] = leaders_.equal_range(KeyView(use.group)); at != end;)
+        at = at->second == &leader ? leaders_.erase(at) : std::next(at);
+  for (const std::shared_ptr<Member>& rider : std::exchange(leader.riders, {})) {
+    if (rider->state == State::riding) {
+      rider->failure = {ErrorCode::unknown, kLeaderHasGone};
+      rider->replies.resize(rider->commands.size());
+      for (Output& reply : rider->replies) reply = rider->failure.reply();
+    }
+    wake(rider, rider->state == State::alone ? State::alone : State::answered);
+  }
+  lead_next(std::exchange(leader.followers, {}));
+}
+
+void SharedCommits::wake(const std::shared_ptr<Member>& member, State state) {
+  if (member->state == State::gone) return;
+  member->state = state;
+  woken_.push_back(member);
+}
+
+std::vector<uint64_t> SharedCommits::take_woken() {
+  std::vector<uint64_t> handles;
+  for (const std::shared_ptr<Member>& member : std::exchange(woken_, {}))
+    if (member->state != State::gone) handles.push_back(member->handle);
+  return handles;
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,99 @@
+#pragma once
+// Lets the transactions of a node's connections share their commits across groups (rule 108, "One commit
+// across groups", in docs/internals/replication/commit.md).
+//
+// A commit keeps its keys locked for several round trips, so a busy key would serve only one transaction in
+// that time. A transaction that needs a group of a running commit therefore waits here, without any lock.
+// When that commit ends, the first waiting transaction becomes a *leader*. It commits its own commands and
+// those of its *riders* as one transaction, and hands them their replies.
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "region/resp/dispatch/session.h"
+#include "region/resp/transactions/transaction_plan.h"
+
+namespace atolldb::resp {
+
+class SharedCommits {
+ public:
+  // A shared commit whose replies are larger is given up, and its transactions run alone.
+  static constexpr size_t kReplyBytesMax = 1U << 20;
+
+  // One transaction's part in the sharing.
+  struct Member {
+    enum class State : uint8_t { waiting, leading, riding, answered, alone, gone };
+    // The leader's connection sends the requests, so all members of a commit must agree in these settings.
+    struct Settings {
+      region::Who who;
+      Protocol protocol;
+      uint8_t database, r, w;
+      bool is_lone;
+      bool operator==(const Settings&) const = default;
+    };
+    struct Use {
+      Key group;
+      bool feeds = false;     // The transaction may add items that blocked clients wait for.
+      bool only_adds = true;  // The transaction neither reads nor removes items.
+    };
+
+    uint64_t handle;
+    Settings settings;
+    std::shared_ptr<const Transaction> transaction;
+    std::vector<uint32_t> commands = {};  // These are the indexes of the transaction's commands on keys.
+    std::vector<Use> uses = {};
+    State state = State::waiting;
+
+    // A leader has these. The members of its commit, itself included, are in the order of their execution.
+    std::vector<Member*> members = {};
+    std::vector<std::shared_ptr<Member>> riders = {};
+    std::deque<std::shared_ptr<Member>> followers = {};
+
+    // The leader sets these when it answers.
+    std::vector<Output> replies = {};
+    Failure failure = {};  // This is set if the outcome of the commit is unknown.
+    region::Seen seen = {};
+  };
+
+  // A transaction has a ticket from its arrival until its commit has ended.
+  class Ticket {
+   public:
+    // `commits` outlives the ticket. The member then either leads, or waits until it is woken.
+    Ticket(SharedCommits& commits, Member&& member);
+    Ticket(const Ticket&) = delete;
+    Ticket& operator=(const Ticket&) = delete;
+    ~Ticket();
+
+    Member& member() const { return *member_; }
+    // Sends the unanswered riders and all waiting transactions on alone. Requires: the commit has had no
+    // effect, or all riders that write are answered.
+    void dismiss() const;
+
+   private:
+    SharedCommits& commits_;
+    std::shared_ptr<Member> member_;
+  };
+
+  // Returns the member for a step on several groups, or nothing if the transaction has to commit alone.
+  static std::optional<Member> try_make_member(const TransactionPlan& plan, const Step& step,
+                                               std::shared_ptr<const Transaction> transaction,
+                                               const Session& session, const Node& node);
+
+  bool has_woken() const { return !woken_.empty(); }
+  // Returns the Endpoint::handle of each connection that needs a call of Connection::resume_transaction().
+  std::vector<uint64_t> take_woken();
+
+ private:
+  Member* find_leader_for(const Member& member) const;
+  void lead(Member& leader);
+  void lead_next(std::deque<std::shared_ptr<Member>>&& waiting);
+  void end_commit(Member& leader);
+  void wake(const std::shared_ptr<Member>& member, Member::State state);
+
+  std::multimap<KeyView, Member*, KeyLess> leaders_;  // The keys point to the groups of the commits' members.
+  std::vector<std::shared_ptr<Member>> woken_;
+};
+
+}  // namespace atolldb::resp
