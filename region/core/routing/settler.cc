@@ -35,7 +35,7 @@ void Settler::send_applies(uint64_t id, Task& task) {
   const std::vector<Key>& groups = task.record->peers;
   while (task.applies_sent < groups.size() && task.awaited < kAppliesOfTaskMax)
     send(id, task, Stage::applying, SettleAction::apply, groups[task.applies_sent++]);
-  if (task.awaited == 0 && !task.has_failed)
+  if ((task.awaited == 0 || canary("decision_forgotten_early")) && !task.has_failed)
     send(id, task, Stage::ending, SettleAction::forget, task.record->home);
 }
 

@@ -268,10 +268,7 @@ Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored, Pe
                             (!at->second.claim->has_met_arrival || canary("prepared_update_stays_fresh"));
   const Epoch epoch = has_seen_all || !term_.epoch.made(update->dot()) ? Epoch() : kLoneEpoch;
   const Update entering{update->key, update->dot(), {term_.next_stamp(), {}, bytes, epoch}, &*update};
-  const bool answers_early = canary("decision_forgotten_early");
-  if (answers_early) term_.replies.send(answer.to, Response());
-  if (committer_.commit(entering, {&answer, answers_early ? 0U : 1U}) != Merged::merged && !answers_early)
-    return {Errc::busy, kRecordIsChanging};
+  if (committer_.commit(entering, {&answer, 1}) != Merged::merged) return {Errc::busy, kRecordIsChanging};
   GrantObserver* observer = term_.work.grant_observer;
   if (observer != nullptr && at != entries_.end() && !at->second.grants.empty())
     observer->after_grants(term_.partition, term_.epoch, update->dot(), std::move(at->second.grants));
