@@ -71,6 +71,7 @@ test('model closed timers', python, args: [files('closed_timer_model.py')], suit
 test('model idle timers', python, args: [files('idle_timer_model.py')], suite: specifications)
 test('model restored groups', python, args: [files('restored_group_model.py')], suite: specifications)
 test('model restored merges', python, args: [files('restored_merge_model.py')], suite: 'long', timeout: 120)
+test('model moves', python, args: [files('move_model.py')], suite: specifications, timeout: 120)
 test('model pub/sub', python, args: [files('pubsub_model.py')], suite: specifications, timeout: 120)
 test('model protection', python, args: [files('protection_model.py')], suite: specifications, timeout: 120)
 test('model joins', python, args: [files('join_model.py')], suite: specifications)
