@@ -1,8 +1,10 @@
 #include "tests/sim/redis_client.h"
 
+#include <map>
 #include <sstream>
 
 #include "region/resp/connection/connection.h"
+#include "region/resp/transactions/shared_commits.h"
 
 namespace atolldb::sim {
 
@@ -33,6 +35,9 @@ struct RedisClient::Port {
   resp::Node node;
   uint32_t machine = 0;          // The port is acting for this machine.
   uint64_t last_id = 1'000'000;  // The name of a connection has seven bytes.
+  bool shares_commits = false;
+  std::map<std::pair<uint32_t, uint64_t>, std::shared_ptr<resp::SharedCommits>> commits;  // by process
+  std::map<uint64_t, std::weak_ptr<Call>> calls;                                          // by id
 };
 
 struct RedisClient::Call : std::enable_shared_from_this<Call> {
@@ -42,9 +47,31 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
   void enter_port() {
     port->machine = machine;
     port->node.statistics->set_now(port->world.now());
+    if (!port->shares_commits) return;
+    std::shared_ptr<resp::SharedCommits>& commits = port->commits[{machine, generation}];
+    if (!commits) commits = std::make_shared<resp::SharedCommits>();
+    port->node.shared_commits = commits;
+  }
+
+  void resume_woken() {
+    if (!port->node.shared_commits) return;
+    for (const uint64_t handle : port->node.shared_commits->take_woken())
+      if (const std::shared_ptr<Call> woken = port->calls.at(handle).lock())
+        port->world.at(port->world.now(), std::bind_front(&Call::resume, woken));
+  }
+
+  void resume() {
+    if (!then || port->world.generation(machine) != generation) return;
+    if (!port->world.serves(machine))
+      return port->world.at(port->world.now() + Duration::millis(10),
+                            std::bind_front(&Call::resume, shared_from_this()));
+    enter_port();
+    connection.resume_transaction(asked);
+    forward();
   }
 
   void forward() {
+    resume_woken();
     for (resp::Asked& one : std::exchange(asked, {})) {
       OnResponse done = std::bind_front(&Call::answer, shared_from_this(), one.slot, one.number);
       if (relay)
@@ -86,7 +113,7 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
   OnRedisReply then;
   RequestRelay relay;
   uint64_t id = ++port->last_id;
-  resp::Connection connection{id, {}, port->node, port->dice, {}};
+  resp::Connection connection{id, {.handle = id}, port->node, port->dice, {}};
   std::vector<resp::Asked> asked;
 };
 
@@ -105,8 +132,11 @@ RedisClient::RedisClient(World& world, const topology::Region& region) : RedisCl
   port_->node.w = region.w;
 }
 
+void RedisClient::share_commits() { port_->shares_commits = true; }
+
 void RedisClient::send(uint32_t machine, const Bytes& lines, OnRedisReply then, RequestRelay relay) {
   const auto call = std::make_shared<Call>(port_, machine, std::move(then), std::move(relay));
+  if (port_->shares_commits) port_->calls[call->id] = call;
   call->enter_port();
   call->connection.receive(lines + "\n", call->asked);
   call->forward();

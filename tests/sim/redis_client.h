@@ -28,6 +28,8 @@ class RedisClient {
   // This overload tells the port the quorums of a region, which ATOLL.QUORUM and WAIT need.
   RedisClient(World& world, const topology::Region& region);
 
+  // From now on, the calls to one node share their commits across groups, as a daemon's connections do.
+  void share_commits();
   // Sends inline commands, and reports their replies as one. No value may begin like a line of the protocol.
   void send(uint32_t machine, const Bytes& lines, OnRedisReply then, RequestRelay relay = {});
 

@@ -53,6 +53,7 @@ class TwoPhaseStage : public Stage {
     run_ms(1'000);
   }
 
+  void share_commits() { redis_.share_commits(); }
   void run_ms(int64_t ms) { world.run_for(Duration::millis(ms)); }
 
   // Returns when the port has replied, or when a tenth of a second has passed.
@@ -316,18 +317,43 @@ void fold_meets_prepared(uint64_t seed) {
   s.expect_outcome(true);
 }
 
-void reply_of_decision_is_lost(uint64_t seed) {
-  TwoPhaseStage s(seed);
-  const auto transaction = s.prepare();
-  s.lose_applies(transaction);
+void lose_reply_to_held(const TwoPhaseStage::Call& transaction) {
   OnResponse& done = transaction->held.front().done;
   done = [port = done](const region::Response*) {
     const region::Response lost{.outcome = region::Outcome::unknown, .code = Errc::timeout};
     port(&lost);
   };
+}
+
+void reply_of_decision_is_lost(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  s.lose_applies(transaction);
+  lose_reply_to_held(transaction);
   s.release(transaction);
   s.await(transaction);
   s.expect_outcome(true);
+}
+
+// Two transactions wait for a first one, and then share a commit whose reply is lost.
+void reply_of_shared_commit_is_lost(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  s.share_commits();
+  const auto first = s.prepare("APPEND " + s.prepared + " +");
+  const Bytes lines =
+      "MULTI\nAPPEND " + s.prepared + " +\nSET " + s.deciding + " " + Bytes(20'000, 's') + "\nEXEC";
+  const auto leader =
+      s.start(s.client_at, lines, [&s](const Request& request) { return s.is_last_of(request, s.deciding); });
+  const auto rider = s.start(s.client_at, lines);
+  s.decide(first);
+  s.run_ms(200);
+  expect(leader->held.size() == 1 && rider->seen.empty(), "the waiting transactions do not share a commit");
+  lose_reply_to_held(leader);
+  s.release(leader);
+  s.await(leader);
+  s.await(rider);
+  expect(s.ask(s.client_at, "GET " + s.prepared) == "old+++", "a shared commit has not run exactly once");
+  expect(rider->reply->outcome == region::Outcome::unknown, "a rider does not learn of an unknown outcome");
 }
 
 // The lock ends, and the prepared group aborts. A late copy of the first request then takes the lock again.
@@ -395,6 +421,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: full disks", disks_fill_after_decision},
       {"two phases: fold", fold_meets_prepared},
       {"two phases: lost reply", reply_of_decision_is_lost},
+      {"two phases: shared commit", reply_of_shared_commit_is_lost},
       {"two phases: second lock", lock_is_taken_twice},
       {"two phases: TTL", ttl_ends_while_prepared},
       {"two phases: deposed", deposed_coordinator_inquires}};

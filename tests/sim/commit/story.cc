@@ -26,6 +26,7 @@ class CommitStory {
  public:
   CommitStory(World& world, const Plan& plan, const Faults& faults)
       : world_(world), plan_(plan), faults_(faults), dice_(plan.seed ^ 0x74776f706861), redis_(world) {
+    redis_.share_commits();
     for (int left = kRandomBursts; left > 0; --left)
       burst(kPlanBegins + below(plan.ends - kPlanBegins), any_region());
     // A transaction lasts only milliseconds, so a fault would rarely meet one by chance.
@@ -103,13 +104,15 @@ class CommitStory {
   }
 
   // Clients of one region compete, and a client of any region begins so early that its updates arrive then.
+  // The clients of a crowd use one node, so that they share commits.
   void burst(Instant when, uint32_t at) {
-    for (int client = 0; client < 3; ++client)
-      world_.at(when + below(Duration::millis(1)), [this, at] { step(at, 1); });
+    const auto crowd = dice_.chance(1, 4) ? std::optional(dice_.next()) : std::nullopt;
+    for (int client = 0; client < (crowd ? 7 : 3); ++client)
+      world_.at(when + below(Duration::millis(1)), [this, at, crowd] { step(at, crowd ? 0 : 1, crowd); });
     world_.at(when - below(Duration::millis(150)), [this] { step(any_region(), 0); });
   }
 
-  void step(uint32_t at, int further_steps) {
+  void step(uint32_t at, int further_steps, std::optional<uint64_t> crowd = std::nullopt) {
     if (faults_.absent(at) || world_.now() > plan_.ends) return;
     Sent& sent = begin(at);
     RedisBatch batch;
@@ -121,10 +124,11 @@ class CommitStory {
     if (kind == 10 || kind == 11) read_list(batch, list(at, dice_.below(kLists)));
     if (kind == 12) batch.add_read("MGET", list(at, kLists - 1), {named("absent", 0).bytes()});
     if (kind > 12) move_token(batch, at);
-    send(at, sent, std::move(batch), [=, this] {
+    const auto go_on = [=, this] {
       if (further_steps > 0 && dice_.chance(1, 2))
         world_.at(world_.now() + Duration::micros(1), [=, this] { step(at, further_steps - 1); });
-    });
+    };
+    send(at, sent, std::move(batch), go_on, crowd);
   }
 
   Sent& begin(uint32_t at) {
@@ -236,18 +240,19 @@ class CommitStory {
   }
 
   // Before the nodes have agreed on their format, groups commit in turn, so no client sends anything then.
-  std::optional<uint32_t> choose_machine(uint32_t at) {
+  std::optional<uint32_t> choose_machine(uint32_t at, std::optional<uint64_t> crowd) {
     std::vector<uint32_t> machines = world_.known_to_clients(at);
     std::erase_if(machines, [this](uint32_t machine) {
       return !world_.running(machine) ||
              !world_.engine(machine).allows(region::Feature::commits_across_groups);
     });
     if (machines.empty()) return std::nullopt;
-    return machines[dice_.below(machines.size())];
+    return machines[crowd ? *crowd % machines.size() : dice_.below(machines.size())];
   }
 
-  void send(uint32_t at, Sent& sent, RedisBatch batch, std::function<void()> then) {
-    const std::optional<uint32_t> machine = choose_machine(at);
+  void send(uint32_t at, Sent& sent, RedisBatch batch, std::function<void()> then,
+            std::optional<uint64_t> crowd = std::nullopt) {
+    const std::optional<uint32_t> machine = choose_machine(at, crowd);
     if (!machine) {
       sent.lists.outcome = Outcome::rejected;
       return;
