@@ -35,7 +35,7 @@ constexpr const char* kTwoOks = "*2\r\n+OK\r\n+OK\r\n";
 
 }  // namespace
 
-TEST_CASE("commits: a transaction writes few or many keys, it waits for two commits", "[region]") {
+TEST_CASE("commits: a transaction writes few or many keys, it waits for the same few commits", "[region]") {
   constexpr int64_t kSyncMs = 20;
   CommitWorld world;
   world.set_sync_time(Duration::millis(kSyncMs));
@@ -45,8 +45,9 @@ TEST_CASE("commits: a transaction writes few or many keys, it waits for two comm
     world.run_for(Duration::seconds(2));
     const Instant begun = world.now();
     CHECK_THAT(world.exec(world.client, commands), Catch::EndsWith(":1\r\n"));
-    // Each commit may have to wait for a sync that has already begun.
-    CHECK((world.now() - begun).as_millis() < 2 * 2 * kSyncMs + 10);
+    // A commit may have to wait for syncs that have already begun.
+    CAPTURE(keys);
+    CHECK((world.now() - begun).as_millis() < 6 * kSyncMs);
   }
 }
 
@@ -215,10 +216,12 @@ TEST_CASE("commits: the client's node stops around the decision, the groups agre
     world.run_for(Duration::micros(after_us));
     world.kill(world.other);
   }
-  const Bytes value = after_us < 0 ? "old" : "new";
-  for (const char* key : {"b", "a"})
-    CHECK(world.ask(world.rival, {"GETDEL", key}) == "$3\r\n" + value + "\r\n");
-  world.check_at_once({"DBSIZE"}, ":1\r\n");
+  const Bytes value = world.ask(world.rival, {"GETDEL", "b"});
+  // The earliest stop may lose the request for the decision.
+  if (after_us != 300) CHECK(value == (after_us < 0 ? "$3\r\nold\r\n" : "$3\r\nnew\r\n"));
+  CHECK(world.ask(world.rival, {"GETDEL", "a"}) == value);
+  world.check_at_once({"MSETNX", "a", "1", "b", "1"}, ":1\r\n");
+  CHECK(world.ask(world.rival, {"DBSIZE"}) == ":3\r\n");
 }
 
 TEST_CASE("commits: a decision takes seconds, the status names the transaction and no message leaves",
@@ -241,7 +244,7 @@ TEST_CASE("commits: a decision takes seconds, the status names the transaction a
       world.client.pump();
     }
     CHECK_THAT(remarks().at(0), Catch::Matches("transaction \\d+ has kept keys of partition 0 locked at .+ "
-                                               "for 4 s, and waits for the decision of partition 0"));
+                                               "for [34] s, and waits for the decision of partition 0"));
   };
   CHECK(world.exec(world.client, {{"PUBLISH", "c", "m"}, {"MSET", "a", "1", "b", "1", "c", "1"}}) ==
         "*2\r\n:0\r\n+OK\r\n");

@@ -1,5 +1,6 @@
 // A read after a push sees the moves of the clients that the push has woken (rule 43).
 
+#include "region/core/state/awaited_keys.h"
 #include "tests/region/transaction_world.h"
 
 namespace atolldb::testing {
