@@ -119,6 +119,7 @@ Routine LockedGroups::run_combining(Conversation& c, uint32_t index) {
       requests.push_back(group != nullptr ? next_part(*group, index, &one.request) : one.request);
       Bytes().swap(one.request.value);
     }
+    c.stores_result = command.stores_result;  // The responses have to pass the limits of both conversations.
     std::vector<Response> responses = co_await c.ask_all(std::move(requests));
     node.statistics->go_on(queued.command->number);
     for (size_t i = 0; i < responses.size(); ++i) {
