@@ -105,10 +105,11 @@ TEST_CASE("RESP connection: a command of several steps, what follows waits for i
   Response yes;
   yes.found = true;
   yes.number = 1;
-  for (const Op op : {Op::sismember, Op::sismember, Op::sadd, Op::srem}) {
+  yes.value = "set";
+  for (const Op op : {Op::type, Op::type, Op::sismember, Op::sadd, Op::srem}) {
     const auto step = f.next();
     CHECK(step.request.op == op);
-    CHECK(f.asked.empty());
+    CHECK((op == Op::type || f.asked.empty()));
     f.answer(step, Response(yes));
   }
   CHECK(f.output() == ":1\r\n");
