@@ -278,4 +278,64 @@ TEST_CASE("commits: the cluster is older than format 16, jobs and destinations c
              Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED"));
 }
 
+TEST_CASE("commits: many clients of a node write the same keys, they share their commits", "[region]") {
+  CommitWorld world;
+  const bool moves = GENERATE(false, true);
+  std::vector<RedisClient*> crowd;
+  int decisions = 0;
+  for (int number = 0; number < 20; ++number) {
+    world.ask(world.client, {"RPUSH", "a", std::to_string(number)});
+    crowd.push_back(&world.connect_sharing());
+    crowd.back()->on_request = [&decisions](const Request& request) {
+      decisions += decides(request) ? 1 : 0;
+    };
+  }
+  for (RedisClient* client : crowd)
+    moves ? client->send({"LMOVE", "a", "b", "LEFT", "RIGHT"})
+          : client->send_transaction({{"PING"}, {"LPOP", "a"}, {"MSET", "c", "v", "d", "v"}, {"INCR", "b"}});
+  for (size_t number = 0; number < crowd.size(); ++number) {
+    const Bytes item = std::to_string(number);
+    const Bytes bulk = "$" + std::to_string(item.size()) + "\r\n" + item + "\r\n";
+    CHECK(world.reply(*crowd[number]) ==
+          (moves ? bulk : "*4\r\n+PONG\r\n" + bulk + "+OK\r\n:" + std::to_string(number + 1) + "\r\n"));
+    // WAIT and the session's token have to cover the commit.
+    CHECK(!crowd[number]->session().written.empty());
+    CHECK(!crowd[number]->session().seen.empty());
+  }
+  CHECK(decisions == 2);
+}
+
+TEST_CASE("commits: one transaction of a shared commit fails, the others are not affected", "[region]") {
+  CommitWorld world;
+  const Bytes value(2'000'000, 'v');
+  world.ask(world.client, {"SET", "large", value});
+  const auto [odd, expected] =
+      GENERATE_COPY(std::pair<Words, Bytes>{{"SETRANGE", "c", "600000000", "x"}, "-EXECABORT"},
+                    std::pair<Words, Bytes>{{"LPOP", "large"}, "*2\r\n-WRONGTYPE"},
+                    std::pair<Words, Bytes>{{"GET", "large"}, "*2\r\n$2000000\r\nv"});
+  std::vector<RedisClient*> crowd;
+  for (int number = 0; number < 4; ++number) {
+    crowd.push_back(&world.connect_sharing());
+    crowd.back()->send_transaction({number == 2 ? odd : Words{"INCR", "b"}, {"INCR", "a"}});
+  }
+  for (RedisClient* client : crowd)
+    CHECK(world.reply(*client).starts_with(client == crowd[2] ? expected : "*2\r\n:"));
+  CHECK(world.ask(world.client, {"MGET", "a", "b"}) ==
+        Bytes("*2\r\n$1\r\n") + (expected.starts_with('-') ? "3" : "4") + "\r\n$1\r\n3\r\n");
+}
+
+TEST_CASE("commits: a shared commit pushes to an awaited list, no member takes the item", "[region]") {
+  CommitWorld world;
+  world.rival.send({"BLPOP", "queue", "0"});
+  world.ask(world.client, {"SET", "b", "0"});
+  const Commands pop = GENERATE(Commands{{"LPOP", "queue"}, {"INCR", "a"}},
+                                Commands{{"LPOP", "queue"}, {"INCR", "a"}, {"RPUSH", "log", "x"}});
+  world.connect_sharing().send_transaction({{"INCR", "a"}, {"INCR", "b"}});
+  world.connect_sharing().send_transaction({{"RPUSH", "queue", "job"}, {"INCR", "a"}});
+  RedisClient& popper = world.connect_sharing();
+  popper.send_transaction(pop);
+  CHECK_THAT(world.reply(popper), Catch::Contains("$-1\r\n"));
+  CHECK(world.reply(world.rival) == "*2\r\n$5\r\nqueue\r\n$3\r\njob\r\n");
+}
+
 }  // namespace atolldb::testing::commit_tests

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "region/resp/connection/connection.h"
+#include "region/resp/transactions/shared_commits.h"
 #include "tests/region/world.h"
 #include "tests/resp/encode.h"
 
@@ -64,6 +65,8 @@ class RedisClient {
     return connection_.idle();
   }
   void tick() { connection_.tick(world_.now(), asked_); }
+  void resume_transaction() { connection_.resume_transaction(asked_); }
+  const resp::Session& session() const { return connection_.session(); }
   resp::Node& node() { return node_; }
   Bytes take_reply() { return std::exchange(reply_, {}); }
 
@@ -77,7 +80,7 @@ class RedisClient {
   const size_t number_;
   resp::Node node_;
   Prng random_{std::hash<Bytes>()(name_)};
-  resp::Connection connection_{number_ + 1, {}, node_, random_, {}};
+  resp::Connection connection_{number_ + 1, {.handle = number_}, node_, random_, {}};
   std::vector<resp::Connection::Asked> asked_;
   std::map<uint64_t, std::pair<uint32_t, uint32_t>> sent_;
   Bytes reply_;
@@ -94,10 +97,16 @@ struct TransactionWorld : World {
     other = coordinator == node(0, 0) ? node(0, 1) : node(0, 0);
   }
   RedisClient& connect(NodeNumber to) { return clients.emplace_back(*this, to, clients.size()); }
+  RedisClient& connect_sharing() {
+    RedisClient& client = connect(other);
+    client.node().shared_commits = shared_commits;
+    return client;
+  }
   Bytes reply(RedisClient& client) {
     REQUIRE(run_until(
         [&] {
           for (RedisClient& one : clients) one.pump();
+          for (const uint64_t number : shared_commits->take_woken()) clients.at(number).resume_transaction();
           return client.pump();
         },
         Duration::seconds(120)));
@@ -112,6 +121,7 @@ struct TransactionWorld : World {
     return reply(client);
   }
 
+  const std::shared_ptr<resp::SharedCommits> shared_commits = std::make_shared<resp::SharedCommits>();
   std::deque<RedisClient> clients;
   NodeNumber coordinator{}, other{};
 };
