@@ -112,6 +112,8 @@ bool prefers_availability(const Command& command, const std::vector<BytesView>& 
 void make_patient(region::Request& request, const Session& session) {
   if (!region::is_transaction(request.op)) return;
   set_flag(request, region::TransactionFlag::yields);
+  // A commit across groups keeps its other locks while it waits for a lost request.
+  if (region::arg::HasCommitStep::of(request)) return;
   if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
 }
 
