@@ -16,6 +16,8 @@ using region::TransactionFlag;
 
 // The locks of a transaction last one millisecond longer for this many groups.
 constexpr size_t kGroupsOfLeaseMs = 2;
+// A node admits only so many requests at once. At this rate, a pass over all groups takes half of the lease.
+constexpr size_t kRenewalsOfTickMax = 4'096;
 // Beyond this many bytes, the replies of further groups stay at their coordinators until they are due.
 constexpr size_t kCollectedReplyBytesMax = 24U << 20;
 
@@ -217,10 +219,13 @@ Routine LockedGroups::release(Conversation& c) {
 
 std::vector<Request> LockedGroups::renewals() {
   const Instant now = context_.node.statistics->now();
-  if (now - renewed_ < Duration::millis(extra_lease_ms_ / 2)) return {};
-  renewed_ = now;
+  if (next_renewed_ == 0 && now - renewed_ < Duration::millis(extra_lease_ms_ / 2)) return {};
+  if (next_renewed_ == 0) renewed_ = now;
+  const std::span<const Group> due =
+      std::span(groups).subspan(next_renewed_, std::min(kRenewalsOfTickMax, groups.size() - next_renewed_));
+  next_renewed_ = (next_renewed_ + due.size()) % groups.size();
   std::vector<Request> requests;
-  for (const Group& group : groups) {
+  for (const Group& group : due) {
     if (!group.is_locked) continue;
     Request& renewal = requests.emplace_back(request_for(group, {group.commands->key, true}));
     region::arg::PartsBefore::set(renewal, 0);
