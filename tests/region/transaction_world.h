@@ -65,7 +65,9 @@ class RedisClient {
     return connection_.idle();
   }
   void tick() { connection_.tick(world_.now(), asked_); }
-  void resume_transaction() { connection_.resume_transaction(asked_); }
+  void resume_transaction(region::Response&& cause) {
+    connection_.resume_transaction(std::move(cause), asked_);
+  }
   const resp::Session& session() const { return connection_.session(); }
   resp::Node& node() { return node_; }
   Bytes take_reply() { return std::exchange(reply_, {}); }
@@ -106,7 +108,8 @@ struct TransactionWorld : World {
     REQUIRE(run_until(
         [&] {
           for (RedisClient& one : clients) one.pump();
-          for (const uint64_t number : shared_commits->take_woken()) clients.at(number).resume_transaction();
+          for (auto& [number, cause] : shared_commits->take_woken())
+            clients.at(number).resume_transaction(std::move(cause));
           return client.pump();
         },
         Duration::seconds(120)));

@@ -55,18 +55,18 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
 
   void resume_woken() {
     if (!port->node.shared_commits) return;
-    for (const uint64_t handle : port->node.shared_commits->take_woken())
+    for (const auto& [handle, response] : port->node.shared_commits->take_woken())
       if (const std::shared_ptr<Call> woken = port->calls.at(handle).lock())
-        port->world.at(port->world.now(), std::bind_front(&Call::resume, woken));
+        port->world.at(port->world.now(), std::bind_front(&Call::resume, woken, response));
   }
 
-  void resume() {
+  void resume(const region::Response& response) {
     if (!then || port->world.generation(machine) != generation) return;
     if (!port->world.serves(machine))
       return port->world.at(port->world.now() + Duration::millis(10),
-                            std::bind_front(&Call::resume, shared_from_this()));
+                            std::bind_front(&Call::resume, shared_from_this(), response));
     enter_port();
-    connection.resume_transaction(asked);
+    connection.resume_transaction(region::Response(response), asked);
     forward();
   }
 

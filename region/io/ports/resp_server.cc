@@ -13,7 +13,6 @@
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
 #include "region/resp/cluster/sentinel.h"
-#include "region/resp/transactions/shared_commits.h"
 
 namespace atolldb::region {
 namespace {
@@ -244,9 +243,9 @@ void RespServer::reply(const node::ClientId& to, Response&& response) {
 void RespServer::flush(Instant now) {
   set_now(now);
   while (node_.shared_commits->has_woken())
-    for (const uint64_t handle : node_.shared_commits->take_woken())
+    for (auto& [handle, response] : node_.shared_commits->take_woken())
       if (Peer* peer = peers_.find(Name::unpack(handle))) {
-        peer->connection.resume_transaction(peer->asked);
+        peer->connection.resume_transaction(std::move(response), peer->asked);
         took(*peer);
       }
   while (node_.tracker->has_woken()) wake_caches();

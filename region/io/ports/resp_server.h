@@ -33,6 +33,7 @@
 #include "region/io/ports/resp_log.h"
 #include "region/io/ports/resp_shares.h"
 #include "region/resp/connection/connection.h"
+#include "region/resp/transactions/shared_commits.h"
 
 namespace atolldb::region {
 
@@ -97,7 +98,8 @@ class RespServer {
   // Resumes connections whose wait for a rate limit is over. Once a second, it also ends stalled connections.
   void tick(Instant now);
   Instant next_deadline() const {
-    if (node_.tracker->has_urgent_polls() || node_.tracker->has_woken()) return now_;
+    if (node_.tracker->has_urgent_polls() || node_.tracker->has_woken() || node_.shared_commits->has_woken())
+      return now_;
     const Instant next = pipelines_until_ ? std::min(next_tick_, now_ + kPipelineGapMax) : next_tick_;
     return slowed_.empty() ? next : std::min(next, slowed_.begin()->first);
   }

@@ -42,7 +42,9 @@ class Connection {
   // delivered in time, so that the client has to be disconnected at once.
   bool wake(std::vector<Asked>& asked);
   // Continues the transaction that has waited for another connection's commit (shared_commits.h).
-  void resume_transaction(std::vector<Asked>& asked) { answer(first_slot(), 0, {}, asked); }
+  void resume_transaction(region::Response&& response, std::vector<Asked>& asked) {
+    answer(first_slot(), 0, std::move(response), asked);
+  }
   // Writes a monitor's lines, unless they have to follow a reply. Returns false if too many are unread.
   bool show(Monitor& monitor);
   // Returns the output in order. The owner reports with set_unwritten() how much of it is still unsent.

@@ -89,8 +89,9 @@ Routine Execution::lead_commit(Conversation& c, const Member& leader) {
     for (Output& reply : member->replies) shared.replies_.write_next(reply);
     member->failure = shared.stopped_by_;
     member->seen = c.session->seen;
-    if (member->state != Member::State::gone && (!shared.is_stopped() || has_writes(*member)))
-      member->state = Member::State::answered;
+    if (member->state == Member::State::gone || (shared.is_stopped() && !has_writes(*member))) continue;
+    member->state = Member::State::answered;
+    if (locked->failure) member->cause = *locked->failure;
   }
 }
 

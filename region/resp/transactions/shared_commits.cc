@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "region/resp/transactions/key_commands.h"
-#include "region/resp/waits/held_replies.h"
 
 namespace atolldb::resp {
 
@@ -22,7 +21,7 @@ constexpr const char* kLeaderHasGone = "the connection that committed this trans
 // The requests of these sessions carry something of their own, or their replies wait for something.
 bool needs_own_requests(const Session& session, const Node& node) {
   return session.id == 0 || session.tracking || session.continued || session.timeout_ms != 0 ||
-         regions_required(session, node) > 1;
+         session.regions > 1 || node.access->regions_of(session.who) > 1;
 }
 
 void note_piece(Member::Use& use, const Command& command, const Piece& piece) {
@@ -30,8 +29,9 @@ void note_piece(Member::Use& use, const Command& command, const Piece& piece) {
   const bool is_source = combines && (!writes_key_at(command, piece.key_word - 1) ||
                                       (piece.key_word == 1 && moves_from_first_key(command)));
   const bool adds = command.entry != EntryKind::none && !is_source;
-  use.feeds = use.feeds || (!command.is_in("set") && (adds || (combines && !is_source)));
-  use.only_adds = use.only_adds && adds;
+  const bool stores = command.has(Command::kWrite) && combines_keys(command) && !is_source;
+  use.feeds = use.feeds || (!command.is_in("set") && (adds || stores));
+  use.only_adds = use.only_adds && adds && (combines || has_one_key(command));
 }
 
 bool feeds_any(const Member& member) { return std::ranges::any_of(member.uses, &Member::Use::feeds); }
@@ -157,11 +157,11 @@ void SharedCommits::wake(const std::shared_ptr<Member>& member, State state) {
   woken_.push_back(member);
 }
 
-std::vector<uint64_t> SharedCommits::take_woken() {
-  std::vector<uint64_t> handles;
+std::vector<SharedCommits::Woken> SharedCommits::take_woken() {
+  std::vector<Woken> woken;
   for (const std::shared_ptr<Member>& member : std::exchange(woken_, {}))
-    if (member->state != State::gone) handles.push_back(member->handle);
-  return handles;
+    if (member->state != State::gone) woken.push_back({member->handle, std::move(member->cause)});
+  return woken;
 }
 
 }  // namespace atolldb::resp

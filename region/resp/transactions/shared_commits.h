@@ -53,7 +53,8 @@ class SharedCommits {
 
     // The leader sets these when it answers.
     std::vector<Output> replies = {};
-    Failure failure = {};  // This is set if the outcome of the commit is unknown.
+    Failure failure = {};         // This is set if the outcome of the commit is unknown.
+    region::Response cause = {};  // The connection may close instead of reporting this cause of the failure.
     region::Seen seen = {};
   };
 
@@ -82,8 +83,12 @@ class SharedCommits {
                                                const Session& session, const Node& node);
 
   bool has_woken() const { return !woken_.empty(); }
-  // Returns the Endpoint::handle of each connection that needs a call of Connection::resume_transaction().
-  std::vector<uint64_t> take_woken();
+  // The owner passes each response to Connection::resume_transaction() of the connection with that handle.
+  struct Woken {
+    uint64_t handle;
+    region::Response response;
+  };
+  std::vector<Woken> take_woken();
 
  private:
   Member* find_leader_for(const Member& member) const;
