@@ -85,7 +85,8 @@ class Commit:
     def client_moves(self, s: State) -> Moves:
         for group in R, P, D:
             if s.granted[group] == 0 and s.locks[group] == 0:
-                yield f"lock {group}", s._replace(granted=replaced(s.granted, group, 1), locks=replaced(s.locks, group, 1))
+                yield f"lock {group}", s._replace(granted=replaced(s.granted, group, 1),
+                                                  locks=replaced(s.locks, group, 1))
         has_all = 0 not in s.granted
         may_validate = has_all or self.mutation == "a read group is validated before all groups are locked"
         is_valid = self.holds(s, R) or self.mutation == "a read group is not validated"
@@ -125,7 +126,8 @@ class Commit:
         for group in R, P, D:
             if s.locks[group]:
                 yield f"work: lock {group} expires", s._replace(locks=replaced(s.locks, group, 0))
-        if s.has_decision and (not s.has_record or (s.ending and self.mutation.startswith("the decision is forgotten"))):
+        forgets_early = s.ending and self.mutation.startswith("the decision is forgotten")
+        if s.has_decision and (not s.has_record or forgets_early):
             yield "work: forget the decision", s._replace(has_decision=False)
         if self.mutation != "only the client's node ends a transaction":
             yield from self.settling_moves(s)
@@ -223,7 +225,8 @@ class Locks(NamedTuple):
 
 
 def without(queues: Tuple[Tuple[int, ...], ...], number: int, first_group: int) -> Tuple[Tuple[int, ...], ...]:
-    return tuple(tuple(one for one in queue if one != number or group < first_group) for group, queue in enumerate(queues))
+    return tuple(tuple(one for one in queue if one != number or group < first_group)
+                 for group, queue in enumerate(queues))
 
 
 def lock_moves(s: Locks, mutation: str) -> Iterator[Tuple[str, Locks]]:
@@ -246,7 +249,8 @@ def lock_moves(s: Locks, mutation: str) -> Iterator[Tuple[str, Locks]]:
         elif mutation == "a transaction never waits":
             yield f"{number} retries", after(Locker(WANTED[number]), without(s.queues, number, 0))
         else:
-            kept = s.queues if mutation == "higher locks are kept during a wait" else without(s.queues, number, missing[0])
+            keeps_all = mutation == "higher locks are kept during a wait"
+            kept = s.queues if keeps_all else without(s.queues, number, missing[0])
             yield f"{number} waits", after(Locker(missing[:1], True), kept)
 
 

@@ -37,6 +37,13 @@ bool may_change_something(const Command& command) {
 // Returns whether the step's groups can also run one after the other, without locks.
 bool needs_no_locks(const Step& step) { return step.combining.empty() && !step.checks_watches; }
 
+bool may_pass_next_time(const LockedGroups& locked) {
+  const auto has_ended = [](const LockedGroups::Group& group) { return group.response.has_value(); };
+  return locked.failure && locked.failure->outcome == region::Outcome::rejected &&
+         locked.failure->code == Errc::busy && !locked.has_failed_watch &&
+         std::ranges::none_of(locked.groups, has_ended);
+}
+
 }  // namespace
 
 Execution::Execution(Session& session, const Node& node)
@@ -370,12 +377,7 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
            commit.proceed();)
         co_await std::suspend_always();
     for (Routine release = locked->release(c); release.proceed();) co_await std::suspend_always();
-    const std::optional<Response>& failure = locked->failure;
-    const auto has_ended = [](const LockedGroups::Group& group) { return group.response.has_value(); };
-    const bool may_pass = failure && failure->outcome == region::Outcome::rejected &&
-                          failure->code == Errc::busy && !locked->has_failed_watch &&
-                          std::ranges::none_of(locked->groups, has_ended);
-    if (!may_pass || !retries_commit_ || attempt == kCommitAttemptsMax) break;
+    if (!may_pass_next_time(*locked) || !retries_commit_ || attempt == kCommitAttemptsMax) break;
   }
   c.renewals = nullptr;
 }

@@ -30,11 +30,15 @@ std::shared_ptr<Transaction> join_commands(const std::vector<Member*>& members, 
   return joined;
 }
 
-size_t reply_bytes_of(const LockedGroups& locked) {
+bool lacks_answer(const Member* member) {
+  return member->state != Member::State::answered && member->state != Member::State::gone;
+}
+
+bool has_small_replies(const LockedGroups& locked) {
   size_t bytes = 0;
   for (const LockedGroups::Group& group : locked.groups) bytes += group.lock.reply_bytes;
   for (const auto& [command, reply] : locked.combined_replies) bytes += reply.size();
-  return bytes;
+  return bytes <= SharedCommits::kReplyBytesMax;
 }
 
 }  // namespace
@@ -49,9 +53,6 @@ Routine Execution::run_groups(Conversation& c) {
   if (ticket && !ticket->member().riders.empty()) {
     for (Routine leading = lead_commit(c, ticket->member()); leading.proceed();)
       co_await std::suspend_always();
-    const auto lacks_answer = [](const Member* member) {
-      return member->state != Member::State::answered && member->state != Member::State::gone;
-    };
     if (std::ranges::any_of(ticket->member().members, lacks_answer)) ticket->dismiss();
     if (ticket->member().state != Member::State::answered) ticket.reset();
   }
@@ -72,11 +73,9 @@ Routine Execution::lead_commit(Conversation& c, const Member& leader) {
   Execution shared(std::move(joined), {}, false, true, *c.session, node_);
   if (shared.steps_.size() != 1 || shared.steps_.front().kind != Step::Kind::groups) co_return;
   shared.begin_step();
-  const auto fits = [](const LockedGroups& all) {
-    return reply_bytes_of(all) <= SharedCommits::kReplyBytesMax;
-  };
   std::optional<LockedGroups> locked;
-  for (Routine commit = shared.commit_groups(c, locked, !plan_.is_lone(), fits); commit.proceed();)
+  for (Routine commit = shared.commit_groups(c, locked, !plan_.is_lone(), has_small_replies);
+       commit.proceed();)
     co_await std::suspend_always();
   if (locked->failure &&
       (locked->failure->outcome == region::Outcome::rejected || canary("riders_repeat_unknown_commit")))
