@@ -14,10 +14,10 @@ namespace {
 
 using region::TransactionFlag;
 
-// The locks of a transaction last one millisecond longer for this many groups.
-constexpr size_t kGroupsOfLeaseMs = 2;
+// The locks of a large transaction last longer, because renewing them costs as much as taking them.
+constexpr size_t kLeaseMsOfGroup = 2, kLongLeaseGroupsMax = 60'000;
 // A node admits only so many requests at once. At this rate, a pass over all groups takes half of the lease.
-constexpr size_t kRenewalsOfTickMax = 4'096;
+constexpr size_t kRenewalsOfTickMax = 2'048;
 // Beyond this many bytes, the replies of further groups stay at their coordinators until they are due.
 constexpr size_t kCollectedReplyBytesMax = 24U << 20;
 
@@ -25,6 +25,10 @@ bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
 
 bool is_rejected_as_busy(const Response& response) {
   return response.outcome == region::Outcome::rejected && response.code == Errc::busy;
+}
+
+uint32_t extra_lease_ms_of(const Step& step) {
+  return static_cast<uint32_t>(std::min(step.groups.size(), kLongLeaseGroupsMax) * kLeaseMsOfGroup);
 }
 
 Bytes new_transaction_id(Prng& random) { return random_place(random).substr(0, kTransactionIdBytes); }
@@ -36,7 +40,7 @@ LockedGroups::LockedGroups(const Context& context, const Step& step, Prng& rando
       step_(step),
       has_two_phases_(context.node.commits_across_groups()),
       id_(new_transaction_id(random)),
-      extra_lease_ms_(has_two_phases_ ? static_cast<uint32_t>(step.groups.size() / kGroupsOfLeaseMs) : 0),
+      extra_lease_ms_(has_two_phases_ ? extra_lease_ms_of(step) : 0),
       renewed_(context.node.statistics->now()) {
   groups.reserve(step.groups.size());
   for (const GroupCommands& commands : step.groups) groups.push_back({&commands});
