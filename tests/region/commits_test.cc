@@ -338,4 +338,16 @@ TEST_CASE("commits: a shared commit pushes to an awaited list, no member takes t
   CHECK(world.reply(world.rival) == "*2\r\n$5\r\nqueue\r\n$3\r\njob\r\n");
 }
 
+TEST_CASE("commits: a transaction deletes what another has written, they share no commit", "[region]") {
+  CommitWorld world;
+  int decisions = 0;
+  for (const Words& words : Commands{{"INCR", "b"}, {"SET", "k", "v"}, {"DEL", "k"}}) {
+    RedisClient& client = world.connect_sharing();
+    client.on_request = [&decisions](const Request& request) { decisions += decides(request) ? 1 : 0; };
+    client.send_transaction({words, {"INCR", "a"}});
+  }
+  CHECK(world.reply(world.clients.back()) == "*2\r\n:1\r\n:3\r\n");
+  CHECK(decisions == 3);
+}
+
 }  // namespace atolldb::testing::commit_tests

@@ -24,14 +24,25 @@ bool needs_own_requests(const Session& session, const Node& node) {
          session.regions > 1 || node.access->regions_of(session.who) > 1;
 }
 
+// Returns whether a command that combines no keys may remove data, or read items that clients can wait for.
+bool may_take(const Command& command) {
+  if ((key_use(command) & KeySpec::kDelete) != 0) return true;
+  if (command.entry != EntryKind::none || command.is_in("string") || command.is_in("hash")) return false;
+  return !command.is_in("set") && !(command.is_in("generic") && command.has(Command::kWrite));
+}
+
 void note_piece(Member::Use& use, const Command& command, const Piece& piece) {
-  const bool combines = piece.combined_keys > 0;
-  const bool is_source = combines && (!writes_key_at(command, piece.key_word - 1) ||
-                                      (piece.key_word == 1 && moves_from_first_key(command)));
-  const bool adds = command.entry != EntryKind::none && !is_source;
-  const bool stores = command.has(Command::kWrite) && combines_keys(command) && !is_source;
-  use.feeds = use.feeds || (!command.is_in("set") && (adds || stores));
-  use.only_adds = use.only_adds && adds && (combines || has_one_key(command));
+  const bool writes = command.has(Command::kWrite);
+  if (!combines_keys(command)) {
+    use.feeds = use.feeds || (writes && (key_use(command) & KeySpec::kDelete) == 0);
+    use.only_adds = use.only_adds && !may_take(command);
+    return;
+  }
+  const bool spans_groups = piece.combined_keys > 0;
+  const bool is_source = spans_groups && (!writes_key_at(command, piece.key_word - 1) ||
+                                          (piece.key_word == 1 && moves_from_first_key(command)));
+  use.feeds = use.feeds || (writes && !is_source);
+  use.only_adds = use.only_adds && spans_groups && !is_source && command.entry != EntryKind::none;
 }
 
 bool feeds_any(const Member& member) { return std::ranges::any_of(member.uses, &Member::Use::feeds); }
@@ -108,8 +119,9 @@ void SharedCommits::lead(Member& leader) {
       if (groups.emplace(use.group).second) leaders_.emplace(use.group, &leader);
 }
 
-// Redis serves blocked clients between two transactions, and a shared commit has no such moment. No member
-// may therefore read or take the items that an earlier member has added. Members that add nothing run first.
+// No member may take or remove what an earlier member has added. Redis would serve blocked clients between
+// the two transactions, and keyspace notifications show only a commit's net effect. Members that add nothing
+// run first.
 void SharedCommits::lead_next(std::deque<std::shared_ptr<Member>>&& waiting) {
   std::erase_if(waiting, [](const auto& member) { return member->state == State::gone; });
   if (waiting.empty()) return;
