@@ -189,7 +189,7 @@ Request LockedGroups::next_part(Group& group, uint32_t before, const Request* in
 }
 
 // A draft without commands survives a sync or an expiry, so the watched keys are checked once more.
-Request LockedGroups::last_request(Group& group, region::CommitStep step) {
+Request LockedGroups::last_request(Group& group, const region::CommitStep& step) {
   GroupCall call(group.commands->key, true);
   call.extra_ms = group.extra_ms;
   Request last = request_for(group, std::move(call), step);

@@ -55,7 +55,7 @@ class LockedGroups {
   bool has_two_phases() const { return has_two_phases_; }
   Routine run(Conversation& c, bool counts_commands);
   // Returns the request that ends the group's lock, and that gets the commands' replies.
-  Request last_request(Group& group, region::CommitStep step = {});
+  Request last_request(Group& group, const region::CommitStep& step = {});
   // Takes the response to that request. Returns false, and records why, unless the request has succeeded.
   bool accept_last(Group& group, Response&& response);
   // Ends the remaining locks, and drops the prepared updates unless the transaction may have committed.

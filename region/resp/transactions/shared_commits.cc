@@ -64,15 +64,15 @@ std::optional<Member> SharedCommits::try_make_member(const TransactionPlan& plan
     for (const Piece& piece : group.pieces) {
       const Command& command = *plan.commands()[piece.command].command;
       if (piece.left_out != 0 || command.keys.empty() || command.has(Command::kScript) ||
-          is_atolls_own(command) || plan.database_of(piece.command) != session.database)
+          (plan.is_lone() && command.is_in("bitmap")) || is_atolls_own(command) ||
+          plan.database_of(piece.command) != session.database)
         return std::nullopt;
       note_piece(use, command, piece);
       member.commands.push_back(piece.command);
     }
   }
   std::ranges::sort(member.commands);
-  const auto repeated = std::ranges::unique(member.commands);
-  member.commands.erase(repeated.begin(), repeated.end());
+  member.commands.erase(std::unique(member.commands.begin(), member.commands.end()), member.commands.end());
   return member;
 }
 
@@ -142,7 +142,8 @@ void SharedCommits::lead_next(std::deque<std::shared_ptr<Member>>&& waiting) {
     leader->members.push_back(member.get());
     if (member != leader) leader->riders.push_back(std::move(member));
   }
-  std::ranges::stable_partition(leader->members, [](const Member* member) { return !feeds_any(*member); });
+  std::stable_partition(leader->members.begin(), leader->members.end(),
+                        [](const Member* member) { return !feeds_any(*member); });
   lead(*leader);
   woken_.push_back(leader);
 }

@@ -35,8 +35,8 @@ class SharedCommits {
     };
     struct Use {
       Key group;
-      bool feeds = false;     // The transaction may add items that blocked clients wait for.
-      bool only_adds = true;  // The transaction neither reads nor removes items.
+      bool feeds = false;     // The transaction may add data to the group.
+      bool only_adds = true;  // It neither removes data, nor reads items that clients can wait for.
     };
 
     uint64_t handle;

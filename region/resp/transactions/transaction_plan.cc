@@ -151,6 +151,9 @@ class Planner {
     for (uint32_t place = 0; place < keys.size(); ++place)
       uses.try_emplace(plan_.group_of(keys[place]), Use{place}).first->second.writes |=
           writes_key_at(command, place);
+    // BITOP can run for seconds. Outside MULTI it reads its sources from snapshots, so that they take writes.
+    if (plan_.is_lone() && command.is_in("bitmap"))
+      std::erase_if(uses, [](const auto& use) { return !use.second.writes; });
     commit_.combining.push_back(index);
     for (const auto& [group, use] : uses)
       add_to_group(keys[use.place], {index, use.place + 1, static_cast<uint32_t>(uses.size())}, use.writes);

@@ -25,7 +25,7 @@ Routine decide(Conversation& c, LockedGroups& locked, Group& decider) {
   for (const Group& group : locked.groups)
     if (group.may_be_prepared) step.peers.emplace_back(group.commands->key);
   if (!step.peers.empty()) step.role = region::CommitRole::decide;
-  Request request = locked.last_request(decider, std::move(step));
+  Request request = locked.last_request(decider, step);
   Response decided = co_await c.ask(std::move(request));
   if (decided.outcome == region::Outcome::unknown && !canary("unknown_decision_aborts"))
     locked.failure = std::move(decided);
