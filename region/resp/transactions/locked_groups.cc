@@ -195,6 +195,11 @@ Request LockedGroups::last_request(Group& group, const region::CommitStep& step)
   Request last = request_for(group, std::move(call), step);
   // No renewal may follow, because the inquiry about a lost request waits for the lock to expire.
   group.is_locked = false;
+  // That inquiry may also wait for a rival's lock, while the rival waits for another lock of this
+  // transaction.
+  const uint32_t wait_ms = std::max(last.deadline_ms, region::default_deadline_ms(last)) + extra_lease_ms_;
+  const Instant due = context_.node.statistics->now() + Duration::millis(wait_ms);
+  renews_until_ = std::max(renews_until_.value_or(due), due);
   if (step_.checks_watches && has_two_phases_) context_.plan.add_watches(last);
   set_flag(last, TransactionFlag::replies_later,
            reply_bytes_ > 0 && reply_bytes_ + group.lock.reply_bytes > kCollectedReplyBytesMax);
@@ -223,6 +228,7 @@ Routine LockedGroups::release(Conversation& c) {
 
 std::vector<Request> LockedGroups::renewals() {
   const Instant now = context_.node.statistics->now();
+  if (renews_until_ && now > *renews_until_) return {};
   if (next_renewed_ == 0 && now - renewed_ < Duration::millis(extra_lease_ms_ / 2)) return {};
   if (next_renewed_ == 0) renewed_ = now;
   const std::span<const Group> due =

@@ -87,9 +87,10 @@ class LockedGroups {
   const bool has_two_phases_;
   const Bytes id_;
   const uint32_t extra_lease_ms_;
-  Instant renewed_;          // The latest pass of renewals has begun at this time.
-  size_t next_renewed_ = 0;  // That pass goes on with this group.
-  size_t reply_bytes_ = 0;   // The last requests so far have asked for this many bytes of replies.
+  Instant renewed_;                      // The latest pass of renewals has begun at this time.
+  size_t next_renewed_ = 0;              // That pass goes on with this group.
+  std::optional<Instant> renews_until_;  // The last requests that were sent so far are overdue at this time.
+  size_t reply_bytes_ = 0;  // The last requests so far have asked for this many bytes of replies.
 };
 
 // Commits all groups or none. Requires: run() has succeeded, and has_two_phases().
