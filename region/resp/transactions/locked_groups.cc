@@ -31,6 +31,17 @@ uint32_t extra_lease_ms_of(const Step& step) {
   return static_cast<uint32_t>(std::min(step.groups.size(), kLongLeaseGroupsMax) * kLeaseMsOfGroup);
 }
 
+// The inquiry about a lost request waits for the locks on its key. That may be the transaction's own lock, or
+// the lock of a rival that waits for the transaction. The renewals therefore end when a request is long
+// overdue.
+void renew_until_overdue(std::optional<Instant>& until, const Request& request, const Node& node,
+                         uint32_t extra_lease_ms) {
+  const uint32_t timeout_ms = std::max(request.deadline_ms, region::default_deadline_ms(request));
+  const Instant overdue =
+      node.statistics->now() + Duration::millis(timeout_ms) * 2 + Duration::millis(extra_lease_ms);
+  until = std::max(until.value_or(overdue), overdue);
+}
+
 Bytes new_transaction_id(Prng& random) { return random_place(random).substr(0, kTransactionIdBytes); }
 
 }  // namespace
@@ -182,6 +193,7 @@ Request LockedGroups::next_part(Group& group, uint32_t before, const Request* in
   set_flag(part, TransactionFlag::uncommitted);
   set_flag(part, TransactionFlag::stays_open);
   group.parts += part.value.empty() ? 0 : 1;
+  if (group.is_locked) renew_until_overdue(renews_until_, part, context_.node, extra_lease_ms_);
   if (!group.is_locked && step_.checks_watches) plan.add_watches(part);
   if (!group.is_locked && context_.woken_for == group.commands->key) region::arg::IsWoken::set(part, true);
   add_scripts(part, plan, pieces.subspan(first, group.sent - first), context_.node, context_.grant);
@@ -195,11 +207,7 @@ Request LockedGroups::last_request(Group& group, const region::CommitStep& step)
   Request last = request_for(group, std::move(call), step);
   // No renewal may follow, because the inquiry about a lost request waits for the lock to expire.
   group.is_locked = false;
-  // That inquiry may also wait for a rival's lock, while the rival waits for another lock of this
-  // transaction.
-  const uint32_t wait_ms = std::max(last.deadline_ms, region::default_deadline_ms(last)) + extra_lease_ms_;
-  const Instant due = context_.node.statistics->now() + Duration::millis(wait_ms);
-  renews_until_ = std::max(renews_until_.value_or(due), due);
+  renew_until_overdue(renews_until_, last, context_.node, extra_lease_ms_);
   if (step_.checks_watches && has_two_phases_) context_.plan.add_watches(last);
   set_flag(last, TransactionFlag::replies_later,
            reply_bytes_ > 0 && reply_bytes_ + group.lock.reply_bytes > kCollectedReplyBytesMax);
