@@ -48,16 +48,15 @@ void Settler::on_response(uint64_t id, const Response& response) {
   --task.awaited;
   --in_flight_;
   task.has_failed = task.has_failed || response.outcome != Outcome::done;
+  const bool has_inquired = task.stage == Stage::inquiring && !task.has_failed;
   if (task.stage == Stage::applying)
     send_applies(id, task);
-  else if (task.stage == Stage::inquiring && !task.has_failed && !response.found &&
-           canary("abort_unconfirmed"))
+  else if ((task.stage == Stage::confirming && response.found) ||
+           (has_inquired && !response.found && canary("abort_unconfirmed")))
     send(id, task, Stage::ending, abort, home);
-  else if (task.stage == Stage::inquiring && !task.has_failed)
+  else if (has_inquired)
     response.found || canary("missing_decision_commits") ? send(id, task, Stage::ending, apply, home)
                                                          : send(id, task, Stage::confirming, inquire, home);
-  else if (task.stage == Stage::confirming && response.found)
-    send(id, task, Stage::ending, abort, home);
   if (task.awaited > 0) return;
   records_.erase(task.record->key);
   tasks_.erase(id);

@@ -58,7 +58,7 @@ class TwoPhaseStage : public Stage {
 
   // Returns when the port has replied, or when a tenth of a second has passed.
   Call start(uint32_t machine, const Bytes& lines, std::function<bool(const Request&)> holds = {}) {
-    const auto call = std::make_shared<HeldCall>(HeldCall{std::move(holds), machine});
+    auto call = std::make_shared<HeldCall>(HeldCall{std::move(holds), machine});
     calls_.push_back(call);
     const auto relay = [this, at = call.get()](Request&& request, OnResponse&& done, BytesView) {
       at->seen.push_back(request);
@@ -92,8 +92,8 @@ class TwoPhaseStage : public Stage {
   }
   // Returns once `command` is prepared. The decision is held back, and its lock is renewed.
   Call prepare(const Bytes& command) {
-    const Call call = start(client_at, "MULTI\n" + command + "\nSET " + deciding + " " + decided_ + "\nEXEC",
-                            [this](const Request& request) { return is_last_of(request, deciding); });
+    Call call = start(client_at, "MULTI\n" + command + "\nSET " + deciding + " " + decided_ + "\nEXEC",
+                      [this](const Request& request) { return is_last_of(request, deciding); });
     expect(call->held.size() == 1, "the transaction does not come to its decision");
     renew_while_held(call);
     return call;

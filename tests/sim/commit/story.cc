@@ -128,7 +128,7 @@ class CommitStory {
       if (further_steps > 0 && dice_.chance(1, 2))
         world_.at(world_.now() + Duration::micros(1), [=, this] { step(at, further_steps - 1); });
     };
-    send(at, sent, std::move(batch), go_on, crowd);
+    send(at, sent, batch, go_on, crowd);
   }
 
   Sent& begin(uint32_t at) {
@@ -250,7 +250,7 @@ class CommitStory {
     return machines[crowd ? *crowd % machines.size() : dice_.below(machines.size())];
   }
 
-  void send(uint32_t at, Sent& sent, RedisBatch batch, std::function<void()> then,
+  void send(uint32_t at, Sent& sent, const RedisBatch& batch, const std::function<void()>& then,
             std::optional<uint64_t> crowd = std::nullopt) {
     const std::optional<uint32_t> machine = choose_machine(at, crowd);
     if (!machine) {
@@ -317,7 +317,7 @@ class CommitStory {
       Sent& sent = begin(at);
       RedisBatch batch;
       audit(batch, sent, at, asked == at);
-      send(asked, sent, std::move(batch), [] {});
+      send(asked, sent, batch, [] {});
       await([this] { return awaited_ == 0; }, "the last audit does not end");
       if (sent.lists.outcome == Outcome::done) return;
       world_.run_for(Duration::seconds(1));
