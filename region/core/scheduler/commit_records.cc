@@ -7,6 +7,7 @@
 #include "crdt/base/transaction_records.h"
 #include "region/core/commit/follows_expiry.h"
 #include "region/core/operations/grant_list.h"
+#include "region/core/operations/reads.h"
 #include "region/core/scheduler/group_draft.h"
 #include "region/request/limit_errors.h"
 
