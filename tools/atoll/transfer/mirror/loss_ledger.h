@@ -50,7 +50,7 @@ class LossLedger {
   void forgo_settlement() { is_settled_ = true; }
   // Returns whether the key has been counted as lost.
   bool note(size_t key_hash, uint64_t before, uint64_t after, uint64_t now_ms);
-  // So many of the lost keys without a TTL, or with one, look like finished jobs.
+  // Records that so many lost keys look like finished jobs. Permanent keys have no TTL.
   void excuse(uint64_t keys, bool are_permanent);
   // The operator has agreed to the excused losses, so they no longer count.
   void forget_excused();
