@@ -11,6 +11,7 @@ a deposed coordinator of P, a full disk, and the death of the client's node. It 
 
 - Atomicity: P applies its update if and only if D commits.
 - Strict serializability: no plain request orders the transaction both before and after itself.
+- The transaction may lock D while an earlier update of D is uncommitted, but never outlives that update.
 - P's reserved dot names only one update.
 - Progress: all locks and records go, without the client's node and without free disk space.
 
@@ -33,6 +34,7 @@ MUTATIONS = {
     "a ring change drops the records": "commit",
     "an inquiry ignores the decider's lock": "commit",
     "a lock has no grant": "commit",
+    "the decision does not wait for earlier updates": "commit",
     "an abort needs no confirmed record": "commit",
     "the decision is forgotten before the apply commits": "commit",
     "a full disk refuses the apply": "commit",
@@ -62,6 +64,7 @@ class State(NamedTuple):
     issued: FrozenSet[str] = frozenset()  # These updates have had the reserved dot.
     is_past: bool = False  # A finished request follows the transaction in every serial order.
     is_torn: bool = False  # A later request precedes the transaction, which must therefore never commit.
+    earlier: str = "uncommitted"  # This earlier update of D becomes "settled", or "lost" after it was read.
     is_full: bool = False
     faults: int = 0
 
@@ -94,7 +97,8 @@ class Commit:
             yield "validate", s._replace(is_validated=True, locks=replaced(s.locks, R, 0))
         if has_all and s.prepare == "unsent" and self.holds(s, P) and not s.is_full:
             yield "prepare", s._replace(prepare="pending", locks=replaced(s.locks, P, 0), blocks=True)
-        if s.is_validated and s.prepare == "committed" and s.decide == "unsent" and self.holds(s, D):
+        follows = s.earlier != "uncommitted" or self.mutation == "the decision does not wait for earlier updates"
+        if s.is_validated and s.prepare == "committed" and s.decide == "unsent" and self.holds(s, D) and follows:
             yield "decide", s._replace(decide="pending", locks=replaced(s.locks, D, 0))
         if s.decide == "committed":
             yield "reply", s._replace(client="done", is_past=True)
@@ -117,6 +121,8 @@ class Commit:
         return "committed" if s.has_decision else "none"
 
     def coordinator_moves(self, s: State) -> Moves:
+        if s.earlier == "uncommitted":
+            yield "work: commit the earlier update", s._replace(earlier="settled")
         if s.prepare == "pending":
             yield "work: commit the record", s._replace(prepare="committed", has_record=True)
         if s.decide == "pending":
@@ -181,6 +187,8 @@ class Commit:
             yield "elect P", after
         if s.decide == "pending":
             yield "elect D", s._replace(decide="superseded")
+        if s.earlier == "uncommitted" and s.granted[D]:
+            yield "elect D without the earlier update", s._replace(earlier="lost", locks=replaced(s.locks, D, 0))
         for group in R, P, D:
             if s.granted[group] and s.locks[group] == 0 and not (group == P and s.blocks):
                 yield f"a duplicate locks {group}", s._replace(locks=replaced(s.locks, group, 2))
@@ -194,6 +202,7 @@ class Commit:
         if not self.loses_quorum:
             is_committed = s.decide == "committed"
             require(not (is_committed and s.is_torn), "a committed transaction has no place in a serial order")
+            require(not (is_committed and s.earlier == "lost"), "a committed transaction has read a lost update")
             require(len(s.issued) <= 1, "the reserved dot names two updates")
             require(s.ended != "apply" or is_committed, "P has applied an aborted transaction")
             require(not is_committed or s.has_record or s.ended == "apply", "P has lost a committed transaction")

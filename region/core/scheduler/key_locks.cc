@@ -146,11 +146,13 @@ bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {
 }
 
 // A prepared update may be acknowledged, so a read of all keys waits for those that were prepared before it.
+bool KeyLocks::blocks_listing(const Asker& asker) const {
+  return !claims.empty() && has_trait(asker.request.op, op_table::kListsKeys | op_table::kReadsPartition) &&
+         claims.has_prepared_before(asker.ticket) && !canary("scan_misses_prepared");
+}
+
 bool KeyLocks::blocks(const Asker& asker) const {
-  if (!claims.empty() && has_trait(asker.request.op, op_table::kListsKeys | op_table::kReadsPartition) &&
-      claims.has_prepared_before(asker.ticket) && !canary("scan_misses_prepared"))
-    return true;
-  return (members.blocks(asker.request) && !canary("held_member_is_free")) ||
+  return blocks_listing(asker) || (members.blocks(asker.request) && !canary("held_member_is_free")) ||
          is_kept(asker, asker.request.key);
 }
 
@@ -163,7 +165,9 @@ bool KeyLocks::is_unsettled(const Request& request, const Key& key) const {
   if (partition_.conditional.waits_for(key)) return !canary("draft_takes_pending_key");
   if (partition_.data().is_half_merged(key)) return true;
   return !reads_key(request.op) &&
-         ((has_own_uncommitted(key) && !canary("draft_takes_uncommitted_key")) || members.holds_any_of(key) ||
+         ((has_own_uncommitted(key) && !leaves_commit_to_last(request) &&
+           !canary("draft_takes_uncommitted_key")) ||
+          members.holds_any_of(key) ||
           !partition_.commits.committed().covers(partition_.backlog.journalled_of(key)));
 }
 
@@ -212,6 +216,7 @@ void KeyLocks::begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> 
   claim->blocks_reads = !is_uncommitted(transaction) && !canary("hidden_key_is_read");
   claim->set_state(KeyClaim::State::held);
   holds_[transaction.key] = {held_until(), std::move(claim), std::move(open)};
+  holds_last_until_ = std::min(holds_last_until_, held_until());
 }
 
 // The transaction takes its place in the serial order while it has all its locks. A group that is only read
@@ -322,11 +327,18 @@ bool KeyLocks::concerns_arrival(KeyView key) const {
 }
 
 void KeyLocks::expire(Instant due, std::vector<Key>& released) {
-  std::erase_if(holds_, [&](const auto& hold) {
-    if (due < hold.second.until) return false;
-    released.push_back(hold.first);
-    return true;
-  });
+  // A large transaction has many thousands of holds, which are too many to visit in every tick.
+  if (due >= holds_last_until_) {
+    holds_last_until_ = Instant{INT64_MAX};
+    std::erase_if(holds_, [&](const auto& hold) {
+      const bool has_expired = due >= hold.second.until;
+      if (has_expired)
+        released.push_back(hold.first);
+      else
+        holds_last_until_ = std::min(holds_last_until_, hold.second.until);
+      return has_expired;
+    });
+  }
   members.expire(due, released);
   std::erase_if(arrivals_, [&](const auto& arrival) { return due >= arrival.second; });
   std::erase_if(pending_, [this](const auto& claim) { return !partition_.conditional.waits(claim->dot); });

@@ -33,6 +33,11 @@ inline bool asks_for_member(const Request& request) { return takes_hold(step_of(
 inline bool is_woken_pop(const Request& request) {
   return (request.passes_holds && is_batched(request.op)) || arg::IsWoken::of(request);
 }
+// Returns whether the request may run on uncommitted updates. It commits and confirms nothing, because the
+// last request of its transaction does that, and waits for those updates (rule 108).
+inline bool leaves_commit_to_last(const Request& request) {
+  return arg::HasCommitStep::of(request) && stays_open(request);
+}
 
 // Returns how much longer than usual the locks of this request's transaction last.
 Duration extra_lease_of(const Request& transaction);
@@ -82,6 +87,8 @@ class KeyLocks {
 
   // Returns whether the request's own key is kept for others.
   bool blocks(const Asker& asker) const;
+  // Returns whether a read of all keys has to wait for prepared updates.
+  bool blocks_listing(const Asker& asker) const;
   // These return whether a draft must not use a further key yet, or all keys of its group. A draft that has
   // the whole group still checks is_unsettled() for each key.
   bool blocks_key(const Asker& asker, const Key& key) const;
@@ -157,7 +164,8 @@ class KeyLocks {
   const NodeState& node_;
   const Work& work_;
   Partition& partition_;
-  std::map<Key, Hold> holds_;  // by the key of the holder's requests
+  std::map<Key, Hold> holds_;            // by the key of the holder's requests
+  Instant holds_last_until_{INT64_MAX};  // No hold expires before this time.
   std::deque<std::unique_ptr<KeyClaim>> pending_;
   // Each of these keys is kept free until the given time, for the retry of a deferred update.
   std::map<Key, Instant> arrivals_;

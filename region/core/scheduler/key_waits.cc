@@ -417,7 +417,9 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
   const bool follows_commits =
       runs_on_draft(request.op) || is_guarded(request) ||
       (node_.topology.placement.by_slots && is_conditional(request) && verdict_of(request) != Verdict::none);
-  if (follows_commits && !is_faulty && locks_.has_own_uncommitted(request.key)) return true;
+  if (follows_commits && !is_faulty && locks_.has_own_uncommitted(request.key) &&
+      !leaves_commit_to_last(request) && !(continues_commit(request) && canary("decision_on_unsettled_rows")))
+    return true;
   if (is_conditional(request) &&
       !partition_.commits.committed().covers(partition_.backlog.journalled_of(request.key)))
     return true;

@@ -113,7 +113,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
                                     (commits_slowly && partition_.conditional.waits_for(at->first));
     const bool is_claimed =
         !first.batch && locks_.claims.any_on(at->first, [](const KeyClaim&) { return true; });
-    const bool has_holder = is_claimed || locks_.members.holds_any_of(at->first);
+    const bool has_holder =
+        is_claimed || locks_.members.holds_any_of(at->first) || locks_.blocks_listing(first.asker());
     const bool makes_progress = may_extend && (first.batch || has_holder || awaits_slow_update);
     // Scripts that share only a further key have separate queues, and wait in the line of that key's claims.
     const bool moves = may_extend && (is_moving(first) || (is_claimed && runs_script(first.request.op)));

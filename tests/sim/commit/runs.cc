@@ -247,6 +247,27 @@ void apply_is_lost(uint64_t seed) {
   s.expect_outcome(true);
 }
 
+// The next transaction takes its lock while the previous update of the key is still uncommitted.
+void lock_follows_apply(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  bool is_successor_sent = false;
+  s.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
+    is_successor_sent |= from == s.prepared_at && frame.find("successor") != BytesView::npos;
+    return frame.find(kPreparedValue) != BytesView::npos;
+  };
+  s.decide(transaction);
+  const auto next =
+      s.start(s.client_at, "MULTI\nSET " + s.prepared + " successor\nSTRLEN " + s.deciding + "\nEXEC");
+  expect(std::ranges::any_of(next->seen, [&s](const Request& one) { return s.is_last_of(one, s.prepared); }),
+         "a lock waits for the commit of the previous update");
+  expect(!is_successor_sent, "a transaction is logged although a failover can lose what it has read");
+  s.world.kill(s.prepared_at, false);
+  s.world.network().loses = nullptr;
+  s.await(next);
+  s.expect_outcome(true, "successor");
+}
+
 void read_follows_decision(uint64_t seed) {
   TwoPhaseStage s(seed);
   const auto transaction = s.prepare();
@@ -414,6 +435,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: other region", other_region_writes_meanwhile},
       {"two phases: expired value", expired_value_returns},
       {"two phases: lost apply", apply_is_lost},
+      {"two phases: early lock", lock_follows_apply},
       {"two phases: read", read_follows_decision},
       {"two phases: listing", listing_follows_decision},
       {"two phases: released group", read_follows_released_group},
