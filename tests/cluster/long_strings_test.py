@@ -138,18 +138,14 @@ class LongStrings(ClusterTest):
                                           ["BITCOUNT", "d"]])
         self.assertEqual(inverted[1:], [5_000_001, 40_000_007])
 
-    def test_a_source_takes_writes_while_bitop_runs(self) -> None:
-        self.start()
-        self.set_bits("today", range(1 << 16, 1 << 28, 1 << 15))
-        writer, work = self.connect(), [loop_seconds_of(self.pids[0])]
+    def test_two_sources_change_together_and_bitop_never_sees_them_differ(self) -> None:
+        self.start(3)
+        writer = self.connect()
         with ThreadPoolExecutor(1) as pool:
-            running = pool.submit(pipeline, self.client, [["BITOP", "OR", "month", *["today"] * 30]])
+            running = pool.submit(pipeline, self.client, [["BITOP", "XOR", "d", "a", "b"], ["BITCOUNT", "d"]] * 100)
             while not running.done():
-                # This write needs the key's lock, but changes nothing, so it does not wait for the disk.
-                pipeline(writer, [["SETBIT", "today", 0, 0]])
-                work.append(loop_seconds_of(self.pids[0]))
-            running.result()
-        self.assertLess(max(b - a for a, b in zip(work, work[1:])) / (work[-1] - work[0]), 0.4)
+                pipeline(writer, [["MULTI"], ["INCR", "a"], ["INCR", "b"], ["DEL", "d"], ["EXEC"]])
+            self.assertEqual(set(running.result()[1::2]), {0})
 
     def test_a_source_changes_meanwhile_and_bitop_reads_one_state(self) -> None:
         self.start(3)

@@ -196,6 +196,59 @@ TEST_CASE("commits: commands on all keys stand among several groups, they keep t
   CHECK(world.ask(world.rival, {"EXISTS", "first", "b", "c"}) == ":0\r\n");
 }
 
+TEST_CASE("commits: a command changes the connection between two writes, they commit together", "[region]") {
+  CommitWorld world;
+  const Words between = GENERATE(Words{"HELLO", "3"}, Words{"ATOLL.QUORUM", "0", "0"},
+                                 Words{"ATOLL.TOKEN", "FAIL"}, Words{"SCRIPT", "FLUSH"});
+  const Words first{"EVAL", "return redis.call('incr', KEYS[1])", "1", "a"};
+  CHECK_THAT(world.exec(world.client, {first, between, {"SETRANGE", "b", "600000000", "x"}}),
+             Catch::StartsWith("-EXECABORT nothing was done"));
+  CHECK(world.ask(world.client, {"GET", "a"}) == "$-1\r\n");
+  CHECK_THAT(world.exec(world.client, {{"GET", "b"}, first, between, {"INCR", "a"}, {"GET", "b"}}),
+             Catch::StartsWith("*5\r\n$-1\r\n:1\r\n") &&
+                 Catch::EndsWith(between[0] == "HELLO" ? ":2\r\n_\r\n" : ":2\r\n$-1\r\n"));
+  CHECK(world.client.splits.empty());
+}
+
+TEST_CASE("commits: the quorums change within a transaction, its commit has the largest", "[region]") {
+  CommitWorld world;
+  resp::Node& node = world.client.node();
+  node.n = 3;
+  node.r = node.w = 2;
+  world.client.on_request = [](const Request& request) { CHECK((request.r == 0 && request.w == 3)); };
+  CHECK(world.exec(world.client, {{"INCR", "a"},
+                                  {"ATOLL.QUORUM"},
+                                  {"ATOLL.QUORUM", "1", "3"},
+                                  {"INCR", "b"},
+                                  {"ATOLL.QUORUM", "1", "1"},
+                                  {"INCR", "a"}}) ==
+        "*6\r\n:1\r\n*2\r\n:2\r\n:2\r\n+OK\r\n:1\r\n+OK\r\n:2\r\n");
+  CHECK(world.client.session().w == 1);
+}
+
+TEST_CASE("commits: a context is read after a command on several groups, the transaction runs (G14)",
+          "[region]") {
+  CommitWorld world;
+  CHECK_THAT(
+      world.exec(world.client, {{"MSETNX", "a", "1", "b", "2"}, {"ATOLL.CONTEXT", "a"}, {"INCR", "a"}}),
+      Catch::StartsWith("*3\r\n:1\r\n$") && Catch::EndsWith("\r\n:2\r\n"));
+  CHECK(world.client.splits == "atoll.context");
+}
+
+TEST_CASE("commits: many moves between two sets share their requests, and each member moves once",
+          "[region]") {
+  CommitWorld world;
+  world.ask(world.client, {"SADD", "a", "1", "2", "3", "4", "5", "6"});
+  Commands moves;
+  for (const char* member : {"1", "2", "absent", "3", "2", "4", "5", "6"})
+    moves.push_back({"SMOVE", "a", "b", member});
+  int requests = 0;
+  world.client.on_request = [&requests](const Request&) { ++requests; };
+  CHECK(world.exec(world.client, moves) == "*8\r\n:1\r\n:1\r\n:0\r\n:1\r\n:0\r\n:1\r\n:1\r\n:1\r\n");
+  CHECK(requests == 12);
+  CHECK(world.exec(world.rival, {{"SCARD", "a"}, {"SCARD", "b"}}) == "*2\r\n:0\r\n:6\r\n");
+}
+
 TEST_CASE("commits: the client's node stops around the decision, the groups agree and are unlocked",
           "[region]") {
   CommitWorld world(1);
@@ -303,6 +356,37 @@ TEST_CASE("commits: many clients of a node write the same keys, they share their
     CHECK(!crowd[number]->session().seen.empty());
   }
   CHECK(decisions == 2);
+}
+
+TEST_CASE("commits: an answered client returns at once, it joins the transaction that has waited",
+          "[region]") {
+  CommitWorld world;
+  world.set_sync_time(Duration::millis(30));
+  RedisClient &early = world.connect_sharing(), &late = world.connect_sharing();
+  int decisions = 0;
+  early.on_request = late.on_request = [&](const Request& request) { decisions += decides(request) ? 1 : 0; };
+  early.send_transaction(kSetBoth);
+  late.send_transaction(kSetBoth);
+  CHECK(world.reply(early) == kTwoOks);
+  CHECK(world.exec(early, kSetBoth) == kTwoOks);
+  CHECK(world.reply(late) == kTwoOks);
+  CHECK(decisions == 2);
+}
+
+TEST_CASE("commits: a group was busy a moment ago, it is locked first and decides", "[region]") {
+  CommitWorld world;
+  RedisClient& client = world.connect_sharing();
+  world.rival.send_transaction(kSetBoth);
+  world.rival.pump();
+  world.run_for(Duration::millis(10));
+  client.send_transaction(kSetBoth);
+  world.run_until([&] { return client.pump(); }, Duration::millis(20));
+  CHECK(world.reply(client) == kTwoOks);
+  client.on_request = [](const Request& request) {
+    CHECK_FALSE(region::arg::TriesLock::of(request));
+    if (decides(request)) CHECK(request.key == KeyView("a"));
+  };
+  CHECK(world.exec(client, {{"SET", "a", "v"}, {"SET", "b", Bytes(9'999, 'v')}}) == kTwoOks);
 }
 
 TEST_CASE("commits: one transaction of a shared commit fails, the others are not affected", "[region]") {

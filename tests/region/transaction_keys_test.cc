@@ -247,10 +247,10 @@ TEST_CASE("transactions: a move cannot share an update, nothing is done", "[regi
 TEST_CASE("transactions: a move in a later segment cannot share an update, each reply is true", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
-  const Words first{"INCR", "c"}, barrier{"ATOLL.QUORUM", "0", "0"}, add{"SADD", "a", "x"},
+  const Words first{"INCR", "c"}, barrier{"ATOLL.CONFLICTS"}, add{"SADD", "a", "x"},
       context{"ATOLL.CONTEXT", "a"}, move{"SMOVE", "a", "b", "x"};
   CHECK_THAT(world.exec(client, {first, barrier, add, context, move}),
-             Catch::Matches("\\*5\r\n:1\r\n\\+OK\r\n(-NOTOFFERED [^\r]*\r\n){3}"));
+             Catch::Matches("\\*5\r\n:1\r\n\\*2\r\n\\$1\r\n0\r\n\\*0\r\n(-NOTOFFERED [^\r]*\r\n){3}"));
   CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
   CHECK(world.ask(client, {"EXISTS", "c"}) == ":1\r\n");
 }
@@ -299,7 +299,7 @@ TEST_CASE("transactions: a node of version 0.4 previews its commands, their comm
   CHECK(world.ask(client, {"SCARD", "a"}) == ":21\r\n");
 }
 
-TEST_CASE("transactions: a later segment combines keys beside a node of version 0.4, nothing runs (G14)",
+TEST_CASE("transactions: a later command combines keys beside a node of version 0.4, nothing runs (G14)",
           "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);

@@ -108,6 +108,7 @@ struct TransactionWorld : World {
     REQUIRE(run_until(
         [&] {
           for (RedisClient& one : clients) one.pump();
+          shared_commits->tick(now());
           for (auto& [number, cause] : shared_commits->take_woken())
             clients.at(number).resume_transaction(std::move(cause));
           return client.pump();

@@ -311,7 +311,8 @@ TEST_CASE("RESP transaction: commands are grouped by key, and all written groups
       {{{"DEL", "a"}, {"SELECT", "1"}, {"DEL", "a"}, {"SELECT", "0"}, {"DEL", "a"}}, "a(1)? a(2) "},
       {{{"DEL", "a"}}, "a "},
       {{{"DEL", "a"}, {"ATOLL.QUORUM"}, {"DEL", "a"}}, "a(2) "},
-      {{{"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "b"}}, "a b "},
+      {{{"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "b"}}, "b(1)? a(1) "},
+      {{{"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "a"}}, "a(2) "},
       {{{"DEL", "a"}, {"AUTH", "secret"}, {"HELLO"}, {"DEL", "a"}}, "a(2) "},
       {{{"SPOP", "a", "65536"}}, "a(1) "},
       {{{"HGETALL", "a"}}, "a(1) "},
@@ -328,10 +329,9 @@ TEST_CASE("RESP transaction: commands are grouped by key, and all written groups
 TEST_CASE("RESP transaction: a command would split a key's commands, nothing is done", "[resp]") {
   using Commands = std::vector<std::vector<Bytes>>;
   const auto [between, name] = GENERATE(table<Commands, Bytes>({
-      {{{"ATOLL.QUORUM", "0", "0"}}, "atoll.quorum"},
-      {{{"HELLO", "3"}}, "hello"},
       {{{"ATOLL.CONFLICTS"}}, "atoll.conflicts"},
-      {{{"EVAL", "return 1", "1", "a"}, {"SCRIPT", "FLUSH"}}, "script"},
+      {{{"EVAL", "return 1", "1", "a"}, {"SCRIPT", "FLUSH"}, {"EVALSHA", Bytes(40, '0'), "1", "a"}},
+       "script"},
   }));
   Commands commands{{"SET", "first", "1"}, {"GET", "a"}};
   commands.insert(commands.end(), between.begin(), between.end());
@@ -437,7 +437,7 @@ TEST_CASE("RESP transaction: replies come in portions, each is fetched when the 
   Groups at;
   const Bytes large(at.limits.output_bytes_max, 'v'),
       first = "$" + std::to_string(large.size()) + "\r\n" + large + "\r\n";
-  at.queue({{"GET", "a"}, {"DEL", "a"}, {"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "b"}});
+  at.queue({{"GET", "a"}, {"DEL", "a"}, {"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"PING"}});
   at.send({"EXEC"});
   region::Response portion;
   portion.values = {first, ":1"};
@@ -454,9 +454,9 @@ TEST_CASE("RESP transaction: replies come in portions, each is fetched when the 
     rest.values = {"\r\n", ":0\r\n"};
     at.answer(fetch, std::move(rest));
     at.serve();
-    CHECK(at.output() == ":1\r\n:0\r\n+OK\r\n:1\r\n");
+    CHECK(at.output() == ":1\r\n:0\r\n+OK\r\n+PONG\r\n");
   }
-  SECTION("they are lost, and no later write runs") {
+  SECTION("they are lost, and no later command runs") {
     at.answer(fetch, Transactions::failed(Errc::not_found));
     CHECK(at.asked.empty());
     const Bytes lost = "-UNKNOWN the command was carried out, but its reply was lost: why\r\n";
@@ -539,7 +539,6 @@ TEST_CASE("RESP transaction: watches are checked within the update, or under loc
     at.serve();
     at.queue({{"ATOLL.QUORUM", "0", "0"}, {"DEL", "a"}});
     at.send({"EXEC"});
-    at.serve(1);
     CHECK(at.asked.at(0).request.args.at(0) == "token");
     at.serve();
   }

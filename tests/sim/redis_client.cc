@@ -38,6 +38,7 @@ struct RedisClient::Port {
   bool shares_commits = false;
   std::map<std::pair<uint32_t, uint64_t>, std::shared_ptr<resp::SharedCommits>> commits;  // by process
   std::map<uint64_t, std::weak_ptr<Call>> calls;                                          // by id
+  std::map<const resp::SharedCommits*, Instant> timers;
 };
 
 struct RedisClient::Call : std::enable_shared_from_this<Call> {
@@ -53,11 +54,16 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
     port->node.shared_commits = commits;
   }
 
-  void resume_woken() {
-    if (!port->node.shared_commits) return;
-    for (const auto& [handle, response] : port->node.shared_commits->take_woken())
+  // Each gathering begins in a call of a connection, and the earliest gathering always has a timer.
+  static void resume_woken(const std::shared_ptr<Port>& port,
+                           const std::shared_ptr<resp::SharedCommits>& commits) {
+    commits->tick(port->world.now());
+    for (const auto& [handle, response] : commits->take_woken())
       if (const std::shared_ptr<Call> woken = port->calls.at(handle).lock())
         port->world.at(port->world.now(), std::bind_front(&Call::resume, woken, response));
+    const std::optional<Instant> due = commits->next_deadline();
+    if (due && std::exchange(port->timers[commits.get()], *due) != *due)
+      port->world.at(*due, std::bind_front(&Call::resume_woken, port, commits));
   }
 
   void resume(const region::Response& response) {
@@ -71,7 +77,7 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
   }
 
   void forward() {
-    resume_woken();
+    if (port->node.shared_commits) resume_woken(port, port->node.shared_commits);
     for (resp::Asked& one : std::exchange(asked, {})) {
       OnResponse done = std::bind_front(&Call::answer, shared_from_this(), one.slot, one.number);
       if (relay)

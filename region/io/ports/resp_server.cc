@@ -242,6 +242,7 @@ void RespServer::reply(const node::ClientId& to, Response&& response) {
 
 void RespServer::flush(Instant now) {
   set_now(now);
+  node_.shared_commits->tick(now);
   while (node_.shared_commits->has_woken())
     for (auto& [handle, response] : node_.shared_commits->take_woken())
       if (Peer* peer = peers_.find(Name::unpack(handle))) {

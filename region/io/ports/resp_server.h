@@ -100,7 +100,8 @@ class RespServer {
   Instant next_deadline() const {
     if (node_.tracker->has_urgent_polls() || node_.tracker->has_woken() || node_.shared_commits->has_woken())
       return now_;
-    const Instant next = pipelines_until_ ? std::min(next_tick_, now_ + kPipelineGapMax) : next_tick_;
+    Instant next = pipelines_until_ ? std::min(next_tick_, now_ + kPipelineGapMax) : next_tick_;
+    next = std::min(next, node_.shared_commits->next_deadline().value_or(next));
     return slowed_.empty() ? next : std::min(next, slowed_.begin()->first);
   }
   resp::NodeFigures figures() const;

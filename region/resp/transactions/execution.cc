@@ -8,6 +8,7 @@
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/transactions/commit_in_turn.h"
+#include "region/resp/transactions/commit_settings.h"
 #include "region/resp/transactions/failed_writes.h"
 
 namespace atolldb::resp {
@@ -33,9 +34,6 @@ constexpr int kLoneAttemptsMax = 12;
 bool may_change_something(const Command& command) {
   return command.has(Command::kWrite) || !command.has(Command::kReadOnly | Command::kRepeatable);
 }
-
-// Returns whether the step's groups can also run one after the other, without locks.
-bool needs_no_locks(const Step& step) { return step.combining.empty() && !step.checks_watches; }
 
 bool may_pass_next_time(const LockedGroups& locked) {
   const auto has_ended = [](const LockedGroups::Group& group) { return group.response.has_value(); };
@@ -80,7 +78,7 @@ void Execution::plan_steps() {
   for (; planned && !planned->empty(); planned->pop_front()) {
     Step& step = planned->front();
     if (step.kind == Step::Kind::groups && !plan_.placement().by_slots && !node_.keeps_drafts_open()) {
-      if (!needs_no_locks(step)) stop({ErrorCode::not_offered, kOlderCoordinator});
+      if (!step.combining.empty() || step.checks_watches) stop({ErrorCode::not_offered, kOlderCoordinator});
       std::ranges::move(steps_in_turn(plan_, step), std::back_inserter(steps_));
       continue;
     }
@@ -166,10 +164,12 @@ const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
 
 Routine Execution::routine(Conversation& conversation) {
   conversation.names_databases = true;
-  if (running_.kind == Step::Kind::group) return run_group(conversation);
-  if (running_.kind == Step::Kind::groups) return run_groups(conversation);
   if (running_.kind == Step::Kind::probe) return probe_scripts(conversation);
-  return running_.kind == Step::Kind::fetch ? fetch_replies(conversation) : publish_messages(conversation);
+  if (running_.kind == Step::Kind::fetch) return fetch_replies(conversation);
+  if (running_.kind == Step::Kind::publish) return publish_messages(conversation);
+  Routine commit = running_.kind == Step::Kind::group ? run_group(conversation) : run_groups(conversation);
+  if (running_.settings.empty()) return commit;
+  return with_strictest_settings(conversation, node_, plan_, running_, std::move(commit));
 }
 
 // A barrier may precede the check of the watched keys, so it must not rule out the null reply.
@@ -307,7 +307,7 @@ Routine Execution::run_group(Conversation& c) {
   if (is_refused && group.pieces.size() > 1 && !region::is_own(group.key)) {
     if (!watched_.tokens.empty()) co_return fail_group(replies, {ErrorCode::not_offered, kNeedsOneUpdate});
     if (name_.empty()) name_ = random_place(c.random);
-    const std::vector<Step> parts = plan_.parts_of(group);
+    const std::vector<Step> parts = plan_.parts_of(running_);
     steps_.insert(steps_.begin(), parts.begin(), parts.end());
   } else if (response.outcome != region::Outcome::done) {
     fail_group(replies, Failure(response));
@@ -389,8 +389,7 @@ void Execution::end_groups(LockedGroups& locked) {
   const auto is_on_siblings = [](const QueuedCommand& queued) { return is_atolls_own(*queued.command); };
   if (locked.failure && locked.failure->code == Errc::refused && locked.failed_group == nullptr &&
       std::ranges::any_of(plan_.commands(), is_on_siblings)) {
-    if (needs_no_locks(running_)) {
-      const std::vector<Step> steps = steps_in_turn(plan_, running_);
+    if (const std::vector<Step> steps = steps_for_siblings(plan_, running_); !steps.empty()) {
       steps_.insert(steps_.begin(), steps.begin(), steps.end());
       return;
     }

@@ -48,8 +48,8 @@ Routine Execution::run_groups(Conversation& c) {
   std::optional<SharedCommits::Ticket> ticket;
   if (commits && may_share_ && node_.commits_across_groups())
     if (auto member = SharedCommits::try_make_member(plan_, running_, transaction_, *c.session, node_))
-      ticket.emplace(*commits, std::move(*member));
-  if (ticket && ticket->member().state == Member::State::waiting) co_await c.await_other_connection();
+      ticket.emplace(*commits, std::move(*member), *node_.statistics);
+  if (ticket && ticket->waits()) co_await c.await_other_connection();
   if (ticket && !ticket->member().riders.empty()) {
     for (Routine leading = lead_commit(c, ticket->member()); leading.proceed();)
       co_await std::suspend_always();

@@ -1,12 +1,15 @@
 #include "region/resp/transactions/locked_groups.h"
 
 #include <algorithm>
+#include <set>
 #include <span>
 
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/resp/dispatch/command_run.h"
+#include "region/resp/transactions/commit_settings.h"
 #include "region/resp/transactions/key_commands.h"
+#include "region/resp/transactions/shared_commits.h"
 
 namespace atolldb::resp {
 
@@ -20,6 +23,7 @@ constexpr size_t kLeaseMsOfGroup = 2, kLongLeaseGroupsMax = 60'000;
 constexpr size_t kRenewalsOfTickMax = 2'048;
 // Beyond this many bytes, the replies of further groups stay at their coordinators until they are due.
 constexpr size_t kCollectedReplyBytesMax = 24U << 20;
+constexpr size_t kTriedLocksMin = 64;
 
 bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
 
@@ -42,6 +46,29 @@ void renew_until_overdue(std::optional<Instant>& until, const Request& request, 
   until = std::max(until.value_or(overdue), overdue);
 }
 
+uint32_t first_change_of_protocol(const TransactionPlan& plan, const Step& step) {
+  for (const uint32_t index : step.combining)
+    if (protocol_chosen_by(plan.commands()[index])) return index;
+  return UINT32_MAX;
+}
+
+// Returns how many of these combining commands can run side by side. Consecutive SMOVE commands between the
+// same two sets commute if their members differ.
+size_t count_commuting(const TransactionPlan& plan, std::span<const uint32_t> indexes) {
+  constexpr size_t kMovesMax = 256, kMoveBytesMax = 4U << 10;
+  const QueuedCommand& first = plan.commands()[indexes.front()];
+  if (!first.command->has(Command::kMoves) || !first.command->is_in("set")) return 1;
+  std::set<BytesView> members;
+  for (const uint32_t index : indexes.first(std::min(indexes.size(), kMovesMax))) {
+    const auto& [command, words] = plan.commands()[index];
+    if (index != indexes.front() + members.size() || command != first.command || words[1] != first.words[1] ||
+        words[2] != first.words[2] || words[1].size() + words[2].size() + words[3].size() > kMoveBytesMax ||
+        !members.insert(words[3]).second)
+      break;
+  }
+  return std::max<size_t>(members.size(), 1);
+}
+
 Bytes new_transaction_id(Prng& random) { return random_place(random).substr(0, kTransactionIdBytes); }
 
 }  // namespace
@@ -52,6 +79,7 @@ LockedGroups::LockedGroups(const Context& context, const Step& step, Prng& rando
       has_two_phases_(context.node.commits_across_groups()),
       id_(new_transaction_id(random)),
       extra_lease_ms_(has_two_phases_ ? extra_lease_ms_of(step) : 0),
+      protocol_(context.protocol),
       renewed_(context.node.statistics->now()) {
   groups.reserve(step.groups.size());
   for (const GroupCommands& commands : step.groups) groups.push_back({&commands});
@@ -62,18 +90,29 @@ Routine LockedGroups::run(Conversation& c, bool counts_commands) {
     if (Request lookup = lookup_of_texts(context_.plan, commands, context_.node); !lookup.args.empty())
       co_await c.ask(std::move(lookup));
   for (Routine locking = lock_all(c); locking.proceed();) co_await std::suspend_always();
-  for (size_t next = 0; next < step_.combining.size() && !has_failed(); ++next) {
-    const uint32_t index = step_.combining[next];
-    if (counts_commands) context_.node.statistics->begin(context_.plan.commands()[index].command->number);
-    for (Routine running = run_combining(c, index); running.proceed();) co_await std::suspend_always();
+  for (std::span<const uint32_t> left = step_.combining; !left.empty() && !has_failed();) {
+    const std::span<const uint32_t> next = left.first(count_commuting(context_.plan, left));
+    left = left.subspan(next.size());
+    const std::optional<Protocol> chosen = protocol_chosen_by(context_.plan.commands()[next.front()]);
+    for (Routine running = chosen ? run_before(c, next.front()) : run_combining(c, next, counts_commands);
+         running.proceed();)
+      co_await std::suspend_always();
+    protocol_ = chosen.value_or(protocol_);
   }
   if (has_failed() || step_.combining.empty()) co_return;
+  for (Routine running = run_before(c, UINT32_MAX); running.proceed();) co_await std::suspend_always();
+}
+
+// Runs the unsent commands whose indexes are below `end`.
+Routine LockedGroups::run_before(Conversation& c, uint32_t end) {
   std::vector<Group*> unfinished;
   std::vector<Request> rest;
   for (Group& group : groups) {
-    if (std::ranges::all_of(std::span(group.commands->pieces).subspan(group.sent), is_combined)) continue;
+    const std::span<const Piece> unsent = std::span(group.commands->pieces).subspan(group.sent);
+    const auto next = std::ranges::find_if_not(unsent, is_combined);
+    if (next == unsent.end() || next->command >= end) continue;
     unfinished.push_back(&group);
-    rest.push_back(next_part(group, UINT32_MAX));
+    rest.push_back(next_part(group, end));
   }
   std::vector<Response> responses = co_await c.ask_all(std::move(rest));
   for (size_t i = 0; i < responses.size(); ++i) accept_part(*unfinished[i], responses[i]);
@@ -82,16 +121,23 @@ Routine LockedGroups::run(Conversation& c, bool counts_commands) {
 // The first round tries all locks at once. At a conflict, the transaction gives up its locks on the later
 // groups, and waits for the busy group in that group's queue. Each wait wins a lock, so nobody starves. Older
 // coordinators cannot try a lock, so there the transaction waits for one group after the other.
+//
+// The first round stops at a group that was busy a moment ago. A lock on a later group would most likely have
+// to be given up, and would delay the transaction whose turn it is.
 Routine LockedGroups::lock_all(Conversation& c) {
   std::vector<Request> requests;  // The requests that give up locks come first.
-  bool has_conflict = false;
-  for (size_t next = 0, tried = kGroupsOfRoundMax; next < groups.size() && !has_failed();) {
-    const bool waits = has_conflict || !has_two_phases_ || next + 1 == groups.size();
+  const uint32_t first_hello = first_change_of_protocol(context_.plan, step_);
+  size_t awaited = first_recently_busy();
+  for (size_t next = 0, tried = std::min(awaited, kGroupsOfRoundMax);
+       next < groups.size() && !has_failed();) {
+    const bool waits = next == awaited || !has_two_phases_ || next + 1 == groups.size();
     const size_t unlocks = requests.size(), end = std::min(groups.size(), next + (waits ? 1 : tried));
+    if (next == awaited && first_awaited == nullptr) first_awaited = &groups[next];
     Hold memory(*context_.node.room);
     for (Group& group : std::span(groups).subspan(next, end - next)) {
       const auto combined = std::ranges::find_if(group.commands->pieces, is_combined);
-      const uint32_t before = combined == group.commands->pieces.end() ? UINT32_MAX : combined->command;
+      const uint32_t before =
+          combined == group.commands->pieces.end() ? first_hello : std::min(first_hello, combined->command);
       region::arg::TriesLock::set(requests.emplace_back(next_part(group, before)), !waits);
       if (memory.grow(region::bytes_of(requests.back()))) continue;
       requests.resize(unlocks);
@@ -111,44 +157,114 @@ Routine LockedGroups::lock_all(Conversation& c) {
       groups[at] = {groups[at].commands};
     }
     // A round tries at most twice as many locks as the previous round has kept, which bounds the wasted work.
-    if (!waits) tried = std::clamp<size_t>(2 * (busy - next), 4, kGroupsOfRoundMax);
-    has_conflict = busy < end;
+    tried = std::clamp(waits ? tried : 2 * (busy - next), kTriedLocksMin, kGroupsOfRoundMax);
+    if (busy < end) note_busy(groups[awaited = busy]);
     next = busy;
   }
 }
 
-Routine LockedGroups::run_combining(Conversation& c, uint32_t index) {
-  const Node& node = context_.node;
-  const QueuedCommand& queued = context_.plan.commands()[index];
-  CommandRun running;
-  Conversation& command = running.open(std::vector<Bytes>(queued.words), context_.protocol,
-                                       context_.plan.database_of(index), node, c.random, Hold(*node.room));
-  running.begin(*queued.command, node, RunsOn::locked_keys);
+size_t LockedGroups::first_recently_busy() const {
+  const SharedCommits* const commits = context_.node.shared_commits.get();
+  const auto was_busy = [&](const Group& group) {
+    return commits != nullptr && commits->busy_groups.contains(context_.plan.group_of(group.commands->key),
+                                                               context_.node.statistics->now());
+  };
+  return static_cast<size_t>(std::ranges::find_if(groups, was_busy) - groups.begin());
+}
+
+void LockedGroups::note_busy(const Group& group) const {
+  if (SharedCommits* commits = context_.node.shared_commits.get())
+    commits->busy_groups.add(context_.plan.group_of(group.commands->key), context_.node.statistics->now());
+}
+
+// -- Commands that combine keys
+
+struct LockedGroups::Combining {
+  const Command* command = nullptr;
+  CommandRun run;
   RefusalCheck check;
-  while (running.is_suspended()) {
-    std::vector<Conversation::Asked> asked = running.next_requests();
-    std::vector<Group*> targets;
+};
+
+// One request to a draft, and the commands' own requests that it carries. A read of a key that no command
+// names has no group, and is sent as it is.
+struct LockedGroups::Carrier {
+  Group* group;
+  std::vector<Conversation::Asked> asked = {};
+  std::vector<Combining*> askers = {};
+};
+
+// Commands that run side by side share one request for each group and round. The requests of a single command
+// travel separately, because each may have a large response.
+Routine LockedGroups::run_combining(Conversation& c, std::span<const uint32_t> indexes,
+                                    bool counts_commands) {
+  const Node& node = context_.node;
+  std::vector<Combining> commands(indexes.size());
+  for (size_t i = 0; i < indexes.size(); ++i) {
+    const QueuedCommand& queued = context_.plan.commands()[indexes[i]];
+    if (counts_commands) node.statistics->begin(queued.command->number);
+    commands[i].command = queued.command;
+    commands[i].run.open(std::vector<Bytes>(queued.words), protocol_, context_.plan.database_of(indexes[i]),
+                         node, c.random, Hold(*node.room));
+    commands[i].run.begin(*queued.command, node, RunsOn::locked_keys);
+  }
+  for (std::vector<Carrier> round = next_round(commands); !round.empty(); round = next_round(commands)) {
     std::vector<Request> requests;
-    for (Conversation::Asked& one : asked) {
-      Group* group = targets.emplace_back(find_group(one.request));
+    for (auto& [group, asked, askers] : round) {
+      requests.push_back(group != nullptr ? next_part(*group, indexes.front(), asked)
+                                          : asked.front().request);
+      Bytes().swap(asked.front().request.value);
+    }
+    // The responses have to pass the limits of both conversations.
+    c.stores_result = commands.front().run.conversation()->stores_result;
+    std::vector<Response> responses = co_await c.ask_all(std::move(requests));
+    node.statistics->go_on(commands.front().command->number);
+    for (size_t i = 0; i < round.size(); ++i)
+      if (!deliver(round[i], std::move(responses[i]))) co_return;
+  }
+  for (size_t i = 0; i < indexes.size(); ++i)
+    accept_reply(indexes[i], *commands[i].run.conversation(), commands[i].check);
+}
+
+std::vector<LockedGroups::Carrier> LockedGroups::next_round(std::span<Combining> commands) {
+  std::vector<Carrier> round;
+  for (Combining& command : commands)
+    for (Conversation::Asked& one : command.run.next_requests()) {
+      Group* const group = find_group(one.request);
       ensure(group != nullptr || region::is_read(one.request.op),
              "a combining command writes only its groups");
-      requests.push_back(group != nullptr ? next_part(*group, index, &one.request) : one.request);
-      Bytes().swap(one.request.value);
+      const auto shared =
+          commands.size() > 1 ? std::ranges::find(round, group, &Carrier::group) : round.end();
+      Carrier& carrier = shared != round.end() ? *shared : round.emplace_back(Carrier{group});
+      carrier.asked.push_back(std::move(one));
+      carrier.askers.push_back(&command);
     }
-    c.stores_result = command.stores_result;  // The responses have to pass the limits of both conversations.
-    std::vector<Response> responses = co_await c.ask_all(std::move(requests));
-    node.statistics->go_on(queued.command->number);
-    for (size_t i = 0; i < responses.size(); ++i) {
-      if (targets[i] != nullptr && !(accept_part(*targets[i], responses[i]) && unwrap(responses[i])))
-        co_return;
-      // A lock makes the pages of a key show one state, as a snapshot does.
-      if (targets[i] != nullptr && asked[i].request.op == Op::pieces) responses[i].found = true;
-      check.note(*queued.command, responses[i]);
-      running.answer(asked[i].number, std::move(responses[i]), command.reply);
-    }
+  return round;
+}
+
+// Gives the commands the responses to their requests. Returns false if the attempt has failed.
+bool LockedGroups::deliver(const Carrier& carrier, Response&& response) {
+  const auto answer = [&carrier](size_t index, Response&& inner) {
+    auto& [command, run, check] = *carrier.askers[index];
+    check.note(*command, inner);
+    run.conversation()->answer(carrier.asked[index].number, std::move(inner));
+  };
+  if (carrier.group == nullptr) {
+    answer(0, std::move(response));
+    return true;
   }
-  accept_reply(index, command, check);
+  if (!accept_part(*carrier.group, response)) return false;
+  const bool is_whole = response.values.size() == carrier.asked.size() && response.value.empty();
+  for (size_t i = 0; i < carrier.asked.size(); ++i) {
+    auto decoded = region::decode_responses(is_whole ? BytesView(response.values[i]) : BytesView());
+    if (!decoded || decoded->size() != 1)
+      return fail(
+          region::rejected(Errc::too_large, "a command on several groups reads too much of one key at once"));
+    Bytes().swap(response.values[i]);
+    // A lock makes the pages of a key show one state, as a snapshot does.
+    if (carrier.asked[i].request.op == Op::pieces) decoded->front().found = true;
+    answer(i, std::move(decoded->front()));
+  }
+  return true;
 }
 
 // -- Requests
@@ -169,7 +285,7 @@ Request LockedGroups::request_for(const Group& group, GroupCall&& call,
   set_flag(request, TransactionFlag::continues, group.is_locked);
   request.passes_holds = group.is_locked;
   region::arg::PartsBefore::set(request, group.parts);
-  region::arg::Resp3::set(request, context_.protocol == Protocol::resp3);
+  region::arg::Resp3::set(request, protocol_ == Protocol::resp3);
   request.args.back() = id_;
   if (has_two_phases_)
     set_commit_step(request, id_ + group.lock.grant, {step.role, extra_lease_ms_, step.peers});
@@ -179,7 +295,7 @@ Request LockedGroups::request_for(const Group& group, GroupCall&& call,
 
 // Returns a request for the group's draft, with the unsent commands before the index `before`, and `inner`.
 // The first such request takes the lock.
-Request LockedGroups::next_part(Group& group, uint32_t before, const Request* inner) {
+Request LockedGroups::next_part(Group& group, uint32_t before, std::span<const Conversation::Asked> inner) {
   const TransactionPlan& plan = context_.plan;
   const std::span<const Piece> pieces = group.commands->pieces;
   const size_t first = group.sent;
@@ -187,7 +303,7 @@ Request LockedGroups::next_part(Group& group, uint32_t before, const Request* in
   for (; group.sent < pieces.size() && pieces[group.sent].command < before; ++group.sent)
     if (const Piece& piece = pieces[group.sent]; !is_combined(piece))
       add_piece(call, plan.commands()[piece.command], piece);
-  if (inner != nullptr) call.add(*inner);
+  for (const Conversation::Asked& one : inner) call.add(one.request);
   group.extra_ms += call.extra_ms;
   Request part = request_for(group, std::move(call));
   set_flag(part, TransactionFlag::uncommitted);
@@ -303,17 +419,6 @@ bool LockedGroups::accept_reply(uint32_t command, Conversation& ended, const Ref
                   row.has(Command::kIsolated) || !stores_combination(row) || row.has(Command::kMoves)))
     return fail(region::rejected(*refusal));
   combined_replies.emplace_back(command, std::move(ended.output));
-  return true;
-}
-
-// Replaces the response to a part by the response to its inner request.
-bool LockedGroups::unwrap(Response& response) {
-  const bool is_whole = response.values.size() == 1 && response.value.empty();
-  auto decoded = region::decode_responses(is_whole ? BytesView(response.values.front()) : BytesView());
-  if (!decoded || decoded->size() != 1)
-    return fail(
-        region::rejected(Errc::too_large, "a command on several groups reads too much of one key at once"));
-  response = std::move(decoded->front());
   return true;
 }
 

@@ -12,6 +12,7 @@
 // - Nothing takes effect before the commit, so a failed attempt can be repeated after release().
 
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -65,21 +66,29 @@ class LockedGroups {
   bool has_failed() const { return failure || has_failed_watch; }
 
   std::vector<Group> groups;
+  Group* first_awaited = nullptr;  // Other transactions are probably waiting for this group.
   std::optional<Response> failure;
   const Group* failed_group = nullptr;  // If this is set, `failure` does not apply to the other groups.
   bool has_failed_watch = false;
   std::vector<std::pair<uint32_t, Output>> combined_replies;  // each combining command's index and reply
 
  private:
+  struct Combining;
+  struct Carrier;
+
   Routine lock_all(Conversation& c);
-  Routine run_combining(Conversation& c, uint32_t index);
+  size_t first_recently_busy() const;
+  void note_busy(const Group& group) const;
+  Routine run_before(Conversation& c, uint32_t end);
+  Routine run_combining(Conversation& c, std::span<const uint32_t> indexes, bool counts_commands);
+  std::vector<Carrier> next_round(std::span<Combining> commands);
+  bool deliver(const Carrier& carrier, Response&& response);
   Request request_for(const Group& group, GroupCall&& call, const region::CommitStep& step = {}) const;
-  Request next_part(Group& group, uint32_t before, const Request* inner = nullptr);
+  Request next_part(Group& group, uint32_t before, std::span<const Conversation::Asked> inner = {});
   Request request_to_unlock(const Group& group, region::SettleAction action) const;
   Group* find_group(const Request& request);
   bool accept_part(Group& group, Response& response);
   bool accept_reply(uint32_t command, Conversation& ended, const RefusalCheck& check);
-  bool unwrap(Response& response);
   bool fail(Response why);
 
   const Context context_;
@@ -87,6 +96,7 @@ class LockedGroups {
   const bool has_two_phases_;
   const Bytes id_;
   const uint32_t extra_lease_ms_;
+  Protocol protocol_;                    // The next commands reply in this protocol.
   Instant renewed_;                      // The latest pass of renewals has begun at this time.
   size_t next_renewed_ = 0;              // That pass goes on with this group.
   std::optional<Instant> renews_until_;  // The last requests that were sent so far are overdue at this time.

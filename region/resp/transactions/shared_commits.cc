@@ -16,6 +16,11 @@ using State = Member::State;
 // A larger transaction gains little by sharing, and would delay the small ones.
 constexpr size_t kMemberGroupsMax = 64, kMemberBytesMax = 256U << 10;
 constexpr size_t kMembersMax = 256, kCommitBytesMax = 2U << 20;
+// A commit gathers for at most this fraction of the previous commit's time.
+constexpr int64_t kGatheringsInCommit = 3;
+constexpr Duration kGatheringMax = Duration::millis(20);
+// Gathering would gain little if the followers outnumber the answered transactions by more than this factor.
+constexpr size_t kFollowersOfMemberMax = 16;
 constexpr const char* kLeaderHasGone = "the connection that committed this transaction has been closed";
 
 // The requests of these sessions carry something of their own, or their replies wait for something.
@@ -56,6 +61,8 @@ std::optional<Member> SharedCommits::try_make_member(const TransactionPlan& plan
       transaction->bytes() > kMemberBytesMax || (plan.is_lone() && step.combining.empty()) ||
       needs_own_requests(session, node))
     return std::nullopt;
+  for (const uint32_t index : step.combining)
+    if (!combines_keys(*plan.commands()[index].command)) return std::nullopt;
   Member member{session.endpoint.handle,
                 {session.who, session.protocol, session.database, session.r, session.w, plan.is_lone()},
                 std::move(transaction)};
@@ -78,18 +85,23 @@ std::optional<Member> SharedCommits::try_make_member(const TransactionPlan& plan
 
 // -- Tickets
 
-SharedCommits::Ticket::Ticket(SharedCommits& commits, Member&& member)
-    : commits_(commits), member_(std::make_shared<Member>(std::move(member))) {
+SharedCommits::Ticket::Ticket(SharedCommits& commits, Member&& member, const Statistics& clock)
+    : commits_(commits), clock_(clock), member_(std::make_shared<Member>(std::move(member))) {
   if (Member* leader = commits_.find_leader_for(*member_)) {
+    waits_ = true;
     leader->followers.push_back(member_);
+    if (leader->awaited_arrivals > 0 && --leader->awaited_arrivals == 0)
+      commits_.lead_next(*leader, clock.now());
     return;
   }
   member_->members = {member_.get()};
-  commits_.lead(*member_);
+  commits_.lead(*member_, clock.now());
 }
 
 SharedCommits::Ticket::~Ticket() {
-  if (!member_->members.empty()) commits_.end_commit(*member_);
+  if (!member_->members.empty()) commits_.end_commit(member_, clock_.now());
+  // A gathering can outlast the transaction.
+  if (member_->state != State::riding) member_->transaction.reset();
   member_->state = State::gone;
 }
 
@@ -111,7 +123,8 @@ Member* SharedCommits::find_leader_for(const Member& member) const {
   return nullptr;
 }
 
-void SharedCommits::lead(Member& leader) {
+void SharedCommits::lead(Member& leader, Instant now) {
+  leader.began = now;
   leader.state = State::leading;
   std::set<KeyView, KeyLess> groups;
   for (const Member* member : leader.members)
@@ -122,7 +135,13 @@ void SharedCommits::lead(Member& leader) {
 // No member may take or remove what an earlier member has added. Redis would serve blocked clients between
 // the two transactions, and keyspace notifications show only a commit's net effect. Members that add nothing
 // run first.
-void SharedCommits::lead_next(std::deque<std::shared_ptr<Member>>&& waiting) {
+void SharedCommits::lead_next(Member& previous, Instant now) {
+  for (const Member* member : std::exchange(previous.members, {}))
+    for (const Member::Use& use : member->uses)
+      for (auto [at, end] = leaders_.equal_range(KeyView(use.group)); at != end;)
+        at = at->second == &previous ? leaders_.erase(at) : std::next(at);
+  previous.riders.clear();
+  std::deque<std::shared_ptr<Member>> waiting = std::exchange(previous.followers, {});
   std::erase_if(waiting, [](const auto& member) { return member->state == State::gone; });
   if (waiting.empty()) return;
   const std::shared_ptr<Member> leader = waiting.front();
@@ -144,16 +163,12 @@ void SharedCommits::lead_next(std::deque<std::shared_ptr<Member>>&& waiting) {
   }
   std::stable_partition(leader->members.begin(), leader->members.end(),
                         [](const Member* member) { return !feeds_any(*member); });
-  lead(*leader);
+  lead(*leader, now);
   woken_.push_back(leader);
 }
 
-void SharedCommits::end_commit(Member& leader) {
-  for (const Member* member : std::exchange(leader.members, {}))
-    for (const Member::Use& use : member->uses)
-      for (auto [at, end] = leaders_.equal_range(KeyView(use.group)); at != end;)
-        at = at->second == &leader ? leaders_.erase(at) : std::next(at);
-  for (const std::shared_ptr<Member>& rider : std::exchange(leader.riders, {})) {
+void SharedCommits::end_commit(const std::shared_ptr<Member>& leader, Instant now) {
+  for (const std::shared_ptr<Member>& rider : leader->riders) {
     if (rider->state == State::riding) {
       rider->failure = {ErrorCode::unknown, kLeaderHasGone};
       rider->replies.resize(rider->commands.size());
@@ -161,7 +176,17 @@ void SharedCommits::end_commit(Member& leader) {
     }
     wake(rider, rider->state == State::alone ? State::alone : State::answered);
   }
-  lead_next(std::exchange(leader.followers, {}));
+  const bool is_busy = !leader->riders.empty() || !leader->followers.empty();
+  if (!is_busy || leader->followers.size() > kFollowersOfMemberMax * leader->members.size())
+    return lead_next(*leader, now);
+  leader->awaited_arrivals = leader->members.size();
+  gatherings_.emplace(now + std::min(Duration{(now - leader->began).ns / kGatheringsInCommit}, kGatheringMax),
+                      leader);
+}
+
+void SharedCommits::tick(Instant now) {
+  while (!gatherings_.empty() && gatherings_.begin()->first <= now)
+    lead_next(*gatherings_.extract(gatherings_.begin()).mapped(), now);
 }
 
 void SharedCommits::wake(const std::shared_ptr<Member>& member, State state) {

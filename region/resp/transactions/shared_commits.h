@@ -6,13 +6,18 @@
 // that time. A transaction that needs a group of a running commit therefore waits here, without any lock.
 // When that commit ends, the first waiting transaction becomes a *leader*. It commits its own commands and
 // those of its *riders* as one transaction, and hands them their replies.
+//
+// The clients that a commit has answered would just miss the next commit. On busy groups, that commit
+// therefore *gathers* for a moment, until as many transactions have arrived as were answered.
 
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "region/resp/dispatch/session.h"
+#include "region/resp/transactions/busy_groups.h"
 #include "region/resp/transactions/transaction_plan.h"
 
 namespace atolldb::resp {
@@ -50,6 +55,8 @@ class SharedCommits {
     std::vector<Member*> members = {};
     std::vector<std::shared_ptr<Member>> riders = {};
     std::deque<std::shared_ptr<Member>> followers = {};
+    Instant began = {};
+    size_t awaited_arrivals = 0;  // The next commit gathers until this many further transactions wait.
 
     // The leader sets these when it answers.
     std::vector<Output> replies = {};
@@ -61,20 +68,23 @@ class SharedCommits {
   // A transaction has a ticket from its arrival until its commit has ended.
   class Ticket {
    public:
-    // `commits` outlives the ticket. The member then either leads, or waits until it is woken.
-    Ticket(SharedCommits& commits, Member&& member);
+    // `commits` and `clock` outlive the ticket. The member then either leads, or waits until it is woken.
+    Ticket(SharedCommits& commits, Member&& member, const Statistics& clock);
     Ticket(const Ticket&) = delete;
     Ticket& operator=(const Ticket&) = delete;
     ~Ticket();
 
     Member& member() const { return *member_; }
+    bool waits() const { return waits_; }
     // Sends the unanswered riders and all waiting transactions on alone. Requires: the commit has had no
     // effect, or all riders that write are answered.
     void dismiss() const;
 
    private:
     SharedCommits& commits_;
+    const Statistics& clock_;
     std::shared_ptr<Member> member_;
+    bool waits_ = false;
   };
 
   // Returns the member for a step on several groups, or nothing if the transaction has to commit alone.
@@ -89,15 +99,24 @@ class SharedCommits {
     region::Response response;
   };
   std::vector<Woken> take_woken();
+  // The owner calls tick() at this time.
+  std::optional<Instant> next_deadline() const {
+    return gatherings_.empty() ? std::nullopt : std::optional(gatherings_.begin()->first);
+  }
+  void tick(Instant now);
+
+  BusyGroups busy_groups;
 
  private:
   Member* find_leader_for(const Member& member) const;
-  void lead(Member& leader);
-  void lead_next(std::deque<std::shared_ptr<Member>>&& waiting);
-  void end_commit(Member& leader);
+  void lead(Member& leader, Instant now);
+  void lead_next(Member& previous, Instant now);
+  void end_commit(const std::shared_ptr<Member>& leader, Instant now);
   void wake(const std::shared_ptr<Member>& member, Member::State state);
 
   std::multimap<KeyView, Member*, KeyLess> leaders_;  // The keys point to the groups of the commits' members.
+  // These leaders have ended their commits, and keep their followers waiting until the given times.
+  std::multimap<Instant, std::shared_ptr<Member>> gatherings_;
   std::vector<std::shared_ptr<Member>> woken_;
 };
 

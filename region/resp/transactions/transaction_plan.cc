@@ -9,6 +9,7 @@
 
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
+#include "region/resp/transactions/commit_settings.h"
 #include "region/resp/transactions/key_commands.h"
 #include "region/resp/transactions/left_out.h"
 
@@ -37,17 +38,8 @@ bool may_compute_keys(const QueuedCommand& queued) {
                      [](const Bytes& word) { return word.find('*') != Bytes::npos; });
 }
 
-bool loads_script(const QueuedCommand& queued) {
-  return manages_scripts(*queued.command) && queued.command->has(Command::kConfigures, queued.views());
-}
-
 // Returns whether commands on keys must not be moved past this command without keys.
-bool is_barrier(const QueuedCommand& queued, bool has_script) {
-  const Command& command = *queued.command;
-  if (command.control == Control::token || command.control == Control::hello ||
-      command.has(Command::kSetsQuorum))
-    return queued.words.size() > 1 || command.arity == 1;
-  if (manages_scripts(command)) return has_script && !loads_script(queued);
+bool is_barrier(const Command& command) {
   return looks_at_all_keys(command) && writes_keys(command) &&
          !command.has(Command::kAllKeys | Command::kScript);
 }
@@ -69,9 +61,14 @@ class Planner {
  public:
   explicit Planner(const TransactionPlan& plan)
       : plan_(plan), commands_(plan.commands()), has_watches_left_(!plan.watched_groups().empty()) {
-    for (const QueuedCommand& queued : commands_) {
-      has_script_ = has_script_ || queued.command->has(Command::kScript);
-      selects_ = selects_ || queued.command->control == Control::select;
+    for (uint32_t index = 0; index < commands_.size(); ++index) {
+      const Command& command = *commands_[index].command;
+      selects_ = selects_ || command.control == Control::select;
+      computes_keys_ = computes_keys_ || may_compute_keys(commands_[index]);
+      if (!command.has(Command::kScript)) continue;
+      first_script_ = std::min(first_script_, index);
+      last_script_ = index;
+      if (command.has(Command::kByDigest)) last_digest_ = index;
     }
     for (uint32_t index = 0; index < commands_.size(); ++index)
       if (!commands_[index].command->has(Command::kPublishes)) add(index);
@@ -115,23 +112,43 @@ class Planner {
   // A malformed command on keys comes here, too, because it will do nothing.
   void add_without_keys(uint32_t index) {
     const QueuedCommand& queued = commands_[index];
-    Step step{.command = index, .is_barrier = is_barrier(queued, has_script_)};
+    Step step{.command = index, .is_barrier = is_barrier(*queued.command)};
     const auto writes = [this](const Step& one) { return writes_keys(*commands_[one.command].command); };
     if (step.is_barrier &&
         (!commit_.groups.empty() || (has_watches_left_ && std::ranges::any_of(following_, writes)))) {
       end_commit();
       barrier_ = queued.command;
     }
-    // A refused setting has to keep the commit from happening, and loading a script early does no harm.
-    const bool must_precede = step.is_barrier || is_config_set(queued);
+    // A refused CONFIG SET has to keep the commit from happening, and loading a script early does no harm.
+    const bool serves_scripts = manages_scripts(*queued.command) && index < last_script_;
+    const bool loads = serves_scripts && queued.command->has(Command::kConfigures, queued.views());
+    const bool must_precede =
+        step.is_barrier || is_config_set(queued) || (serves_scripts && !loads && index < first_script_);
+    if (serves_scripts && !must_precede && index < last_digest_ && equals(queued.words[1], "flush"))
+      refusal_ = {ErrorCode::not_offered,
+                  "found 'script' between two scripts, which have to commit together; move SCRIPT FLUSH "
+                  "before or behind all scripts"};
     if (must_precede && has_watches_left_ && !std::exchange(checks_watches_early_, true))
       check_watches_early();
     if (step.is_barrier) std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_));
-    // A refused commit must not leave the connection in another database.
-    const bool may_precede = !has_watches_left_ && commit_.groups.empty() && following_.empty() &&
-                             queued.command->control != Control::select;
-    (must_precede || may_precede || (has_script_ && loads_script(queued)) ? steps_ : following_)
-        .push_back(std::move(step));
+    (must_precede || loads || may_precede(queued) ? steps_ : following_).push_back(std::move(step));
+  }
+
+  // A refused commit must neither leave the connection in another database, nor follow a flush. A flush
+  // behind the commit would delete the keys that a script has computed, however.
+  bool may_precede(const QueuedCommand& queued) const {
+    return !has_watches_left_ && commit_.groups.empty() && following_.empty() &&
+           queued.command->control != Control::select && (computes_keys_ || !flushes_keys(queued));
+  }
+
+  // Finds the commands behind the commit that change how some of its commands run.
+  void note_settings() {
+    for (const Step& step : following_) {
+      if (step.command >= last_on_keys_) break;
+      if (sets_consistency(*commands_[step.command].command)) commit_.settings.push_back(step.command);
+      if (protocol_chosen_by(commands_[step.command])) commit_.combining.push_back(step.command);
+    }
+    std::ranges::sort(commit_.combining);
   }
 
   // Keeps the next step from running if a watched key has already changed. The commit checks the keys again.
@@ -151,9 +168,6 @@ class Planner {
     for (uint32_t place = 0; place < keys.size(); ++place)
       uses.try_emplace(plan_.group_of(keys[place]), Use{place}).first->second.writes |=
           writes_key_at(command, place);
-    // BITOP can run for seconds. Outside MULTI it reads its sources from snapshots, so that they take writes.
-    if (plan_.is_lone() && command.is_in("bitmap"))
-      std::erase_if(uses, [](const auto& use) { return !use.second.writes; });
     commit_.combining.push_back(index);
     for (const auto& [group, use] : uses)
       add_to_group(keys[use.place], {index, use.place + 1, static_cast<uint32_t>(uses.size())}, use.writes);
@@ -169,6 +183,7 @@ class Planner {
     group.pieces.push_back(piece);
     group.writes = group.writes || writes;
     latest_keys_.at(key.database()) = key.bytes();
+    last_on_keys_ = piece.command;
     is_plain_ = false;
   }
 
@@ -180,12 +195,13 @@ class Planner {
       for (const auto& [name, keys] : plan_.watched_groups()) group_of(keys.front());
     std::vector<GroupCommands>& groups = commit_.groups;
     for (GroupCommands& group : groups) pass_walks(group);
+    note_settings();
     if (groups.size() > 1 || !commit_.combining.empty()) {
       commit_.kind = Step::Kind::groups;
       std::ranges::sort(groups, KeyLess(),
                         [this](const GroupCommands& one) { return plan_.group_of(one.key); });
     } else if (!groups.empty() && is_plain_ && groups.front().pieces.size() == 1 && !commit_.checks_watches &&
-               !selects_) {
+               !selects_ && commit_.settings.empty()) {
       commit_.command = groups.front().pieces.front().command;
     } else {
       commit_.kind = Step::Kind::group;
@@ -307,7 +323,9 @@ class Planner {
 
   const TransactionPlan& plan_;
   const std::vector<QueuedCommand>& commands_;
-  bool has_script_ = false, selects_ = false, checks_watches_early_ = false;
+  // These are the indexes of the first and last script, the last EVALSHA, and the latest command on keys.
+  uint32_t first_script_ = UINT32_MAX, last_script_ = 0, last_digest_ = 0, last_on_keys_ = 0;
+  bool computes_keys_ = false, selects_ = false, checks_watches_early_ = false;
   bool has_watches_left_;  // The next commit checks the watched keys.
   std::deque<Step> steps_;
   // These describe the commands since the last barrier that has ended a commit.
@@ -360,7 +378,8 @@ std::deque<Step> TransactionPlan::steps_of_single_commands() const {
   return steps;
 }
 
-std::vector<Step> TransactionPlan::parts_of(const GroupCommands& group) const {
+std::vector<Step> TransactionPlan::parts_of(const Step& step) const {
+  const GroupCommands& group = step.groups.front();
   std::vector<Step> parts;
   const Command* splitter = nullptr;
   bool is_open = false;
@@ -371,7 +390,7 @@ std::vector<Step> TransactionPlan::parts_of(const GroupCommands& group) const {
                                .confined_to = group.confined_to,
                                .continues = !parts.empty(),
                                .is_continued = true};
-      parts.push_back({.kind = Step::Kind::group, .groups = {part}});
+      parts.push_back({.kind = Step::Kind::group, .groups = {part}, .settings = step.settings});
     }
     is_open = !is_atolls_own(command);
     if (!is_open) splitter = &command;

@@ -6,10 +6,11 @@
 // - DEL, EXISTS, MGET, MSET and their synonyms are split by key if they name several groups.
 // - Other commands on several groups *combine* keys. They run on this node, and use the groups' drafts.
 // - A command without keys is a step of its own, which follows the commit. It runs before the commit if no
-//   key is watched, and if it precedes SELECT and all commands on keys.
+//   key is watched, and if it precedes SELECT, flushes, and all commands on keys.
 // - A command on all keys leaves to the commit those keys that later commands use (left_out.h).
-// - A command that changes how later commands run is a *barrier*, which separates two commits. EXEC is
-//   refused if the commands on one key would span a barrier.
+// - The commit anticipates the commands that change the connection (commit_settings.h).
+// - ATOLL.CONFLICTS can write a key that it does not name. It is a *barrier*, which separates two commits.
+//   EXEC is refused if the commands on one key would span a barrier.
 // - PUBLISH has no step: all messages are sent at the end (transaction_messages.h).
 
 #include <cstdint>
@@ -61,7 +62,9 @@ struct Step {
   uint32_t command = 0;  // A step of the kind `command` runs the command with this index.
   // These are sorted by the names of the groups. A command that could also run as a group has that group.
   std::vector<GroupCommands> groups = {};
-  std::vector<uint32_t> combining = {};  // These commands combine keys of several groups.
+  // These commands concern several groups at once. They combine keys, or change the protocol of the replies.
+  std::vector<uint32_t> combining = {};
+  std::vector<uint32_t> settings = {};  // These later steps set the consistency of some of the commands.
   bool checks_watches = false;
   bool is_barrier = false;
   // The command that has forced the transaction's commands on keys into several commits, or nullptr.
@@ -86,8 +89,8 @@ class TransactionPlan {
   Result<std::deque<Step>> steps() const;
   // Makes each command a step of its own, which needs no transaction at any coordinator.
   std::deque<Step> steps_of_single_commands() const;
-  // Splits a group into steps so that each ATOLL command runs by itself.
-  std::vector<Step> parts_of(const GroupCommands& group) const;
+  // Splits a step on one group so that each ATOLL command runs by itself.
+  std::vector<Step> parts_of(const Step& step) const;
 
   const std::vector<QueuedCommand>& commands() const { return commands_; }
   // Returns whether this is one command outside MULTI (lone_command.h), which the statistics already count.

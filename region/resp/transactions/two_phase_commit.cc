@@ -19,6 +19,18 @@ namespace {
 
 bool has_draft_writes(const Group& group) { return group.lock.update_bytes > 0; }
 
+// The largest update decides, because a prepared update is logged twice. Among small updates, the group at
+// which rivals wait decides, because the decider is unlocked one commit earlier than the other groups.
+Group* choose_decider(LockedGroups& locked) {
+  constexpr uint64_t kSmallUpdateBytesMax = 256U << 10;
+  Group& largest = *std::ranges::max_element(locked.groups, {},
+                                             [](const Group& group) { return group.lock.update_bytes; });
+  if (Group* awaited = locked.first_awaited;
+      awaited != nullptr && has_draft_writes(*awaited) && largest.lock.update_bytes <= kSmallUpdateBytesMax)
+    return awaited;
+  return has_draft_writes(largest) ? &largest : nullptr;
+}
+
 // Only the outcome of the decision can be unknown, because nothing takes effect without it.
 Routine decide(Conversation& c, LockedGroups& locked, Group& decider) {
   region::CommitStep step;
@@ -35,11 +47,8 @@ Routine decide(Conversation& c, LockedGroups& locked, Group& decider) {
 
 }  // namespace
 
-// The group with the largest update decides, because a prepared update is logged twice.
 Routine commit_in_two_phases(Conversation& c, LockedGroups& locked) {
-  const auto largest =
-      std::ranges::max_element(locked.groups, {}, [](const Group& group) { return group.lock.update_bytes; });
-  Group* const decider = has_draft_writes(*largest) ? &*largest : nullptr;
+  Group* const decider = choose_decider(locked);
   region::CommitStep preparing{region::CommitRole::prepare};
   if (decider != nullptr) preparing.peers.emplace_back(decider->commands->key);
   for (auto next = locked.groups.begin(); next != locked.groups.end() && !locked.has_failed();) {

@@ -1,0 +1,79 @@
+#include "region/resp/transactions/commit_settings.h"
+
+#include <algorithm>
+#include <vector>
+
+namespace atolldb::resp {
+
+namespace {
+
+struct Consistency {
+  uint8_t r, w;
+  region::OnBehind on_behind;
+
+  explicit Consistency(const Session& session) : r(session.r), w(session.w), on_behind(session.on_behind) {}
+
+  void apply_to(Session& session) const {
+    session.r = r;
+    session.w = w;
+    session.on_behind = on_behind;
+  }
+
+  // A quorum of 0 stands for the topology's quorum.
+  void raise_to(const Consistency& other, const Node& node) {
+    const auto larger = [](uint32_t a, uint32_t b, uint32_t usual) {
+      return static_cast<uint8_t>((a == 0 ? usual : a) >= (b == 0 ? usual : b) ? a : b);
+    };
+    r = larger(r, other.r, node.r);
+    w = larger(w % region::kSloppy, other.w % region::kSloppy, node.w) | (w & other.w & region::kSloppy);
+    if (other.on_behind != region::OnBehind::stale) on_behind = other.on_behind;
+  }
+};
+
+// Runs the commands that set the consistency on a scratch session. The real session keeps their tokens, which
+// can only make its reads newer.
+Consistency anticipate_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
+                                const Step& step) {
+  Session scratch;
+  Consistency strictest(*c.session);
+  strictest.apply_to(scratch);
+  const auto swap_tokens = [&scratch, &session = *c.session] {
+    std::swap(scratch.seen, session.seen);
+    std::swap(scratch.continued, session.continued);
+    std::swap(scratch.has_lost_history, session.has_lost_history);
+  };
+  swap_tokens();
+  Statistics uncounted;
+  Output dropped;
+  uint32_t first = UINT32_MAX;
+  for (const GroupCommands& group : step.groups)
+    if (!group.pieces.empty()) first = std::min(first, group.pieces.front().command);
+  for (const uint32_t index : step.settings) {
+    const QueuedCommand& queued = plan.commands()[index];
+    const std::vector<BytesView> words = queued.views();
+    Call call{Words<BytesView>(words), scratch, node, c.random, Writer(dropped, scratch.protocol, uncounted)};
+    queued.command->run(call);
+    if (index < first) strictest = Consistency(scratch);
+    strictest.raise_to(Consistency(scratch), node);
+  }
+  swap_tokens();
+  return strictest;
+}
+
+}  // namespace
+
+std::optional<Protocol> protocol_chosen_by(const QueuedCommand& queued) {
+  if (queued.command->control != Control::hello || queued.words.size() < 2) return std::nullopt;
+  if (queued.words[1] == "2") return Protocol::resp2;
+  return queued.words[1] == "3" ? std::optional(Protocol::resp3) : std::nullopt;
+}
+
+Routine with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
+                                const Step& step, Routine commit) {
+  const Consistency before(*c.session);
+  anticipate_settings(c, node, plan, step).apply_to(*c.session);
+  while (commit.proceed()) co_await std::suspend_always();
+  before.apply_to(*c.session);
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,25 @@
+#pragma once
+// Lets commands that change the connection, such as HELLO or ATOLL.QUORUM, stand among a transaction's
+// commands on keys (rule 24, "Transactions and watches", in docs/internals/replication/transactions.md).
+//
+// Such a command runs after the commit, so a refused transaction leaves the connection's settings alone. The
+// commit anticipates its effect on the later commands.
+
+#include <optional>
+
+#include "region/resp/transactions/transaction_plan.h"
+
+namespace atolldb::resp {
+
+// Returns the protocol that the command chooses, if it is a HELLO with a valid version.
+std::optional<Protocol> protocol_chosen_by(const QueuedCommand& queued);
+// Returns whether the command may change the quorums or the session token of later commands.
+inline bool sets_consistency(const Command& command) {
+  return command.control == Control::token || command.has(Command::kSetsQuorum);
+}
+
+// Runs `commit`, the routine of `step`, with the strictest settings that apply to any of the step's commands.
+Routine with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
+                                const Step& step, Routine commit);
+
+}  // namespace atolldb::resp
