@@ -17,6 +17,7 @@
 #include "region/node/health.h"
 #include "region/node/key_scan.h"
 #include "region/node/races/race_detector.h"
+#include "region/node/readiness.h"
 #include "region/node/region_report.h"
 #include "region/node/report.h"
 #include "region/node/service_port.h"
@@ -221,7 +222,7 @@ class Engine::Impl {
   }
 
   std::string status() {
-    return status_json(node, streams, reach, detours, health, departures, cuts, broker, users,
+    return status_json(node, streams, reach, detours, health, readiness, departures, cuts, broker, users,
                        races.records(), databases, copy_waits.recent_fault(),
                        audit_port ? audit_port->last_backup_ms() : 0);
   }
@@ -413,6 +414,7 @@ class Engine::Impl {
   wan::Detours detours;
   std::vector<RegionId> regions = node.state().present;  // the regions that the streams know of
   Health health;
+  Readiness readiness{node};
   DatabaseReport databases;
   Departures departures;
   ServicePort service_port{node};
@@ -557,6 +559,7 @@ void Engine::handle_tick(Now now) {
   impl_->races.handle_tick();
   impl_->check_links(now);
   impl_->health.tick();
+  impl_->readiness.tick();
   impl_->databases.tick();
   if (impl_->audit_port) impl_->audit_port->handle_tick();
 }

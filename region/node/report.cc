@@ -264,9 +264,9 @@ const char* limit_name(wan::Streams::Limit limit) {
 }  // namespace
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
-                        const wan::Detours& detours, const Health& health, Departures& departures,
-                        const Cuts& cuts, const pubsub::Broker& broker, const UsersPort& users,
-                        const RaceRecords& races, const DatabaseReport& databases,
+                        const wan::Detours& detours, const Health& health, Readiness& readiness,
+                        Departures& departures, const Cuts& cuts, const pubsub::Broker& broker,
+                        const UsersPort& users, const RaceRecords& races, const DatabaseReport& databases,
                         const std::string& wait_fault, uint64_t last_backup_ms) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.agreed_time_ms();
@@ -335,6 +335,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const bool delays_readiness =
       is_catching_up &&
       (state.joined_at.ns == INT64_MIN || state.now.monotonic - state.joined_at < kUnreadyWhileCatchingUp);
+  const bool is_fit = !state.own.joining && !is_leaving && state.region_serves() &&
+                      state.own.standing == region::Standing::vote && !users.refuses_clients() &&
+                      !delays_readiness;
   json regions = json::object();
   for (const topology::Region& region : state.topology.regions) {
     if (region.id == state.region || topology::is_gone(region)) continue;
@@ -391,9 +394,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"start", state.own.start},
       // These fields say whether the node serves requests. `atoll dev up` waits until the node does.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
-      {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
-                    state.own.standing == region::Standing::vote && !users.refuses_clients() &&
-                    !delays_readiness},
+      {"ready", readiness.update(is_fit, unserved == 0)},
       {"leaving", is_leaving},
       {"catching_up", is_catching_up},
       {"cluster_port", state.host.slot_map ? state.host.slot_map->members.front().address.text() : ""},

@@ -10,6 +10,7 @@
 #include "region/node/departures.h"
 #include "region/node/health.h"
 #include "region/node/races/race_records.h"
+#include "region/node/readiness.h"
 #include "region/node/users_port.h"
 #include "region/services/pubsub/broker.h"
 #include "wan/core/detours.h"
@@ -19,9 +20,9 @@
 namespace atolldb::node {
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
-                        const wan::Detours& detours, const Health& health, Departures& departures,
-                        const Cuts& cuts, const pubsub::Broker& broker, const UsersPort& users,
-                        const RaceRecords& races, const DatabaseReport& databases,
+                        const wan::Detours& detours, const Health& health, Readiness& readiness,
+                        Departures& departures, const Cuts& cuts, const pubsub::Broker& broker,
+                        const UsersPort& users, const RaceRecords& races, const DatabaseReport& databases,
                         const std::string& wait_fault, uint64_t last_backup_ms);
 std::string digest_json(region::Node& node);
 std::string inspect_json(region::Node& node, KeyView key);
