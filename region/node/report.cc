@@ -313,6 +313,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                                     {"leaving", peer.leaving}};
     if (const auto forwarder = detours.forwarder_of(number))
       peers[state.name_of(number)]["via"] = state.name_of(*forwarder);
+    if (peer.is_catching_up())
+      for (const PartitionId id : node.catch_up().lagging_partitions(number))
+        peers[state.name_of(number)]["lags_in"].push_back(raw(id));
   }
   const Differing differing = differing_of(state);
   const std::string certificate_fault = state.host.certificate_fault();

@@ -10,16 +10,17 @@ namespace {
 // A lag of at most this size keeps no node busy, however old it is.
 constexpr uint64_t kHarmlessBytes = 4U << 10;
 
-// Counts the active coordinators of which `peer` is a replica, and for which `lags` holds.
+// Returns the partitions of the active coordinators of which `peer` is a replica, and for which `lags` holds.
 template <typename Lags>
-uint32_t count_partitions(const Coordinators& coordinators, NodeNumber peer, const Lags& lags) {
-  uint32_t count = 0;
+std::vector<PartitionId> find_lagging(const Coordinators& coordinators, NodeNumber peer, const Lags& lags) {
+  std::vector<PartitionId> found;
   coordinators.each([&](const Coordinator& coordinator) {
     if (!coordinator.active() || coordinator.deposed()) return;
     const Follower* follower = coordinator.term().quorum.find(peer);
-    if (follower != nullptr && follower->rings != 0 && lags(coordinator, *follower)) ++count;
+    if (follower != nullptr && follower->rings != 0 && lags(coordinator, *follower))
+      found.push_back(coordinator.term().partition.id);
   });
-  return count;
+  return found;
 }
 }  // namespace
 
@@ -29,7 +30,7 @@ void CatchUpWatch::note_return(NodeNumber peer) {
     return !follower.stream.acked().covers(coordinator.term().partition.data().clock()) &&
            !canary("returned_node_is_current");
   };
-  peers_.find(peer)->lagging_partitions = count_partitions(coordinators_, peer, lags);
+  record(peer, find_lagging(coordinators_, peer, lags));
 }
 
 void CatchUpWatch::tick_second() {
@@ -47,7 +48,17 @@ void CatchUpWatch::tick_second() {
   };
   for (auto& [number, peer] : peers_.all())
     if (peer.local && fitness_.is_catching_up(number))
-      peer.lagging_partitions = peer.up ? count_partitions(coordinators_, number, lags) : 0;
+      record(number, peer.up ? find_lagging(coordinators_, number, lags) : std::vector<PartitionId>());
+}
+
+void CatchUpWatch::record(NodeNumber peer, std::vector<PartitionId> lagging) {
+  peers_.find(peer)->lagging_partitions = static_cast<uint32_t>(lagging.size());
+  lagging_[peer] = std::move(lagging);
+}
+
+std::vector<PartitionId> CatchUpWatch::lagging_partitions(NodeNumber peer) const {
+  const auto found = lagging_.find(peer);
+  return found != lagging_.end() ? found->second : std::vector<PartitionId>();
 }
 
 }  // namespace atolldb::region

@@ -10,6 +10,9 @@
 // - A node begins to catch up only when it returns, so a busy follower does not lose its partitions.
 // - The lag is measured in time, because the normal number of updates in flight depends on the load.
 
+#include <map>
+#include <vector>
+
 #include "region/core/coordinator/coordinators.h"
 #include "region/core/coordinator/fitness.h"
 
@@ -25,12 +28,17 @@ class CatchUpWatch {
   // Counts the partitions in which each such peer still lacks updates from before the previous count.
   // That includes the peers which only another node reports, because this node may succeed that node.
   void tick_second();
+  // Returns the partitions of the peer's latest count.
+  std::vector<PartitionId> lagging_partitions(NodeNumber peer) const;
 
  private:
+  void record(NodeNumber peer, std::vector<PartitionId> lagging);
+
   const NodeState& node_;
   const Coordinators& coordinators_;
   const Fitness& fitness_;
   Peers& peers_;
+  std::map<NodeNumber, std::vector<PartitionId>> lagging_;
   storage::LogPosition log_end_;  // the end of this node's log at the previous count or return
   Instant next_count_{INT64_MIN};
 };

@@ -15,6 +15,21 @@ constexpr int64_t kClockOffMs = 750;  // A round trip can hide the rest of a sec
 constexpr uint64_t kAloneForMs = 10'000;
 constexpr uint64_t kExpiredMany = 1'000, kExpiredCountedMax = 10'000;  // Nodes stop counting at the maximum.
 
+// Returns " in partition 7" or the like. Older coordinators do not report where a node lags.
+std::string where_lagging(const Reports& nodes, const std::string& name) {
+  constexpr size_t kNamedMax = 8;
+  std::set<uint32_t> partitions;
+  for (const Json& node : nodes)
+    if (const auto peers = node.find("peers"); peers != node.end() && peers->contains(name))
+      for (const Json& id : peers->at(name).value("lags_in", Json::array()))
+        partitions.insert(id.get<uint32_t>());
+  if (partitions.empty()) return {};
+  if (partitions.size() > kNamedMax) return " in " + std::to_string(partitions.size()) + " partitions";
+  std::string numbers;
+  for (const uint32_t id : partitions) append(numbers, std::to_string(id));
+  return (partitions.size() == 1 ? " in partition " : " in partitions ") + numbers;
+}
+
 // Returns the names that any report lists in `field`, as "eu-3, us-1", or an empty string.
 std::string find_names(const Reports& nodes, const char* field) {
   std::set<std::string> names;
@@ -165,9 +180,10 @@ Lines find_catching_up(const Reports& nodes) {
   Lines lines;
   for (const Json& node : nodes)
     if (node.value("catching_up", false))
-      lines.push_back(node.value("node", "") +
-                      " is catching up with the writes that it has missed, and gets its partitions back "
-                      "afterwards; do not stop another node of its region yet");
+      lines.push_back(
+          node.value("node", "") + " is catching up with the writes that it has missed" +
+          where_lagging(nodes, node.value("node", "")) +
+          ", and gets its partitions back afterwards; do not stop another node of its region yet");
   return lines;
 }
 
