@@ -145,8 +145,9 @@ void EventLoop::adopt_access() {
   slow_.set_access(access);
   parts_.clients.set_access(access);
   if (parts_.keyed_clients != nullptr) parts_.keyed_clients->set_access(access);
-  parts_.resp.set_access(access);
-  parts_.http.set_access(access);
+  const bool awaits_users = parts_.access.awaits_users();
+  parts_.resp.set_access(access, awaits_users);
+  parts_.http.set_access(access, awaits_users);
   parts_.engine.set_access(*access, parts_.access.fault());
   if (!access->is_open() && parts_.keyed_clients == nullptr) open_keyed_port();
 }

@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
 """`atoll access` on the users that a cluster keeps, and those users in backups."""
 
+import base64
+import http.client
 import json
 import os
 import shutil
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 from cluster import ATOLL, ClusterTest, main, wait_until
@@ -123,6 +126,14 @@ class Verbs(AccessTest):
 
 
 class OutdatedFiles(AccessTest):
+    def assert_cannot_judge(self, user, password):
+        for words in (("AUTH",), ("HELLO", 3, "AUTH")):
+            self.assertRegex(str(self.site.call("eu-1", *words, user, password)), "^UNAVAILABLE .* check passwords")
+        with closing(http.client.HTTPConnection("127.0.0.1", self.site.port("eu-1", "http"))) as connection:
+            secret = base64.b64encode(f"{user}:{password}".encode()).decode()
+            connection.request("GET", "/v1/me", headers={"Authorization": "Basic " + secret})
+            self.assertEqual(connection.getresponse().status, 503)
+
     def test_an_empty_disk_does_not_bring_an_adopted_file_back(self):
         self.begin("eu-1", "us-1", with_file=True)
         password = self.done("access add shop --write shop:*")
@@ -138,15 +149,18 @@ class OutdatedFiles(AccessTest):
         self.site.wipe("eu-1")
         self.site.start("eu-1", "cluster.toml", "--config", "users.toml")
         self.assertFalse(self.admits("shop", password))
+        self.assert_cannot_judge("cart", current)
         self.site.kill("eu-1")
         self.site.wipe("eu-1")
         os.remove(self.site.path("access.toml.adopted"))
         for _ in range(2):
             self.site.start("eu-1", "cluster.toml", "--config", "users.toml")
             self.assertFalse(self.admits("shop", password))
+        self.assert_cannot_judge("shop", password)
         self.assertIn("users.unconfirmed", self.run_atoll("set k 1 --region eu --deadline 500 --key ops.key").stderr)
         self.site.start("us-1", "cluster.toml", "--config", "users.toml")
         wait_until("eu-1 has the users again", lambda: self.admits("cart", current))
+        self.assertRegex(str(self.site.call("eu-1", "AUTH", "shop", password)), "^WRONGPASS")
 
     def test_a_file_that_a_peer_has_confirmed_counts_after_a_restart_without_peers(self):
         self.begin("eu-1", "us-1", with_file=True)

@@ -97,10 +97,11 @@ std::shared_ptr<const Access> HttpServer::access() const {
   return access_;
 }
 
-void HttpServer::set_access(std::shared_ptr<const Access> access) {
+void HttpServer::set_access(std::shared_ptr<const Access> access, bool awaits_users) {
   if (handshakes_) handshakes_->ask_for_certificates(access->knows_certificates());
   const std::lock_guard lock(mutex_);
   access_ = std::move(access);
+  if (awaits_users) provisional_access_ = access_;
 }
 
 std::shared_ptr<const topology::Revision> HttpServer::latest_revision() const {
@@ -276,6 +277,11 @@ HttpServer::Caller HttpServer::sign_in(Connection& connection, const Access& acc
   }
   connection.late_until = system_now().monotonic + kLateBy;
   const std::lock_guard lock(mutex_);
+  if (&access == provisional_access_.get())
+    return {{},
+            http::failure(rejected(Errc::unavailable,
+                                   "this node cannot check passwords until another node has confirmed the "
+                                   "cluster's users; retry, or use another node"))};
   if (const auto held_back = wrong_log_.allow(system_now().monotonic))
     log_.write(LogLevel::warn, "wrong name or password node=" + node_ + " door=http client=" +
                                    peer_address(connection.fd) + " held_back=" + std::to_string(*held_back));

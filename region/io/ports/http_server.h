@@ -87,7 +87,7 @@ class HttpServer {
   void set_parting(bool parting);
 
   // Replaces the users and their permissions.
-  void set_access(std::shared_ptr<const Access> access);
+  void set_access(std::shared_ptr<const Access> access, bool awaits_users = false);
 
   http::DoorFigures door_figures() const;
   // Returns how many requests on keys have found their queue full since the last call.
@@ -174,6 +174,8 @@ class HttpServer {
   mutable std::mutex mutex_;
   std::shared_ptr<const topology::Revision> revision_;
   std::shared_ptr<const Access> access_;
+  // These are the last rights that the node had while it awaited its users. A worker may still hold them.
+  std::shared_ptr<const Access> provisional_access_;
   Queue keys_, node_calls_;
   std::vector<Connection*> returned_;  // the connections whose answers are ready
   std::vector<ClientServer::Accepted> asked_;

@@ -112,7 +112,7 @@ class RespServer {
   // Lets clients open TLS connections on this port.
   void encrypt(TlsFiles& files);
   // Replaces the users and their permissions.
-  void set_access(std::shared_ptr<const Access> access);
+  void set_access(std::shared_ptr<const Access> access, bool awaits_users = false);
   // Closes the connections of all subscribers. `why` is for the log.
   void dismiss_subscribers(const char* why);
   bool has_had_cluster_clients() const { return has_had_cluster_clients_; }

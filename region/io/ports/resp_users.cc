@@ -14,8 +14,9 @@ namespace {
 constexpr Duration kSignIn = Duration::seconds(10);
 }  // namespace
 
-void RespServer::set_access(std::shared_ptr<const Access> access) {
+void RespServer::set_access(std::shared_ptr<const Access> access, bool awaits_users) {
   node_.access = std::move(access);
+  node_.awaits_users = awaits_users;
   if (handshakes_) handshakes_->ask_for_certificates(node_.access->knows_certificates());
   resume_slowed(Instant::never());  // The new file may have raised the users' rate limits.
   dismiss_forbidden_subscribers();
@@ -118,7 +119,7 @@ void RespServer::note_refused(const resp::Session& session, BytesView command, c
 // The text log names neither the user nor the password, because people type one where the other belongs.
 std::optional<Who> RespServer::sign_in(const resp::Session& session, BytesView user, BytesView password) {
   const auto who = node_.access->sign_in(user, password_secret(password));
-  if (who) return who;
+  if (who || node_.awaits_users) return who;
   node_.acl_log->add({"auth", "toplevel", "AUTH"}, user, resp::describe_client(node_, session, "auth"),
                      node_.wall_us() / 1000);
   log_.write(log_.wrong_password, now_, "wrong name or password",

@@ -117,6 +117,11 @@ UsersSource AccessSource::source() {
   return source_;
 }
 
+bool AccessSource::awaits_users() {
+  const std::lock_guard lock(mutex_);
+  return source_ == UsersSource::awaited || (source_ == UsersSource::file && is_file_unconfirmed_);
+}
+
 AccessRules AccessSource::rules() {
   const std::lock_guard lock(mutex_);
   return source_ == UsersSource::cluster ? set_.rules() : rules_;

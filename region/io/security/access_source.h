@@ -60,6 +60,8 @@ class AccessSource {
   // Returns whether the invitation names a grant that is newer than all of this node's users.
   bool lags_behind(BytesView inviter);
   UsersSource source();
+  // Returns whether the node cannot judge any password until a peer has sent or confirmed the users.
+  bool awaits_users();
   AccessRules rules();
   // Says why the file or the users are not in effect as they are written, or returns an empty string.
   std::string fault();

@@ -61,6 +61,10 @@ constexpr const char* kNoPassword =
 
 constexpr const char* kWrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
 
+constexpr const char* kAwaitsUsers =
+    "this node cannot check passwords until another node has confirmed the cluster's users; retry, or use "
+    "another node";
+
 constexpr const char* kHelloFirst =
     "HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
     "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the "
@@ -77,6 +81,10 @@ bool sign_in(Call& call, BytesView user, BytesView password) {
   }
   const auto who = call.node.sign_in(call.session, user, password);
   if (!who && call.session.endpoint.admits_anybody) return call.session.has_guessed = true;
+  if (!who && call.node.awaits_users) {
+    call.reply.error(Failure(ErrorCode::unavailable, kAwaitsUsers));
+    return false;
+  }
   call.refused = !who;
   if (!who) return false;
   if (const auto refusal = take_seat(*call.node.access, *who, call.session)) {

@@ -166,6 +166,7 @@ struct Node {
   std::shared_ptr<Statistics> statistics = std::make_shared<Statistics>();
   slow::SlowLog* slow_log = nullptr;  // If this is set, it outlives the connections.
   std::shared_ptr<const region::Access> access = std::make_shared<region::Access>();
+  bool awaits_users = false;  // While this is set, `access` has no passwords.
   std::function<std::optional<region::Who>(const Session&, BytesView user, BytesView password)> sign_in;
   std::function<std::string(BytesView password)> hash_password = [](BytesView) { return std::string(); };
   std::function<uint64_t()> entropy = [] { return uint64_t{0}; };  // A daemon's numbers are fit for secrets.
