@@ -9,6 +9,7 @@
 #include "crdt/bits/sketch.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
@@ -104,6 +105,36 @@ json clock_json(const crdt::DotSet& clock) {
                   std::to_string(interval.last);
     out[to_string(entry.actor)] = counters;
   }
+  return out;
+}
+
+json timer_json(const Dot& dot, uint64_t until_ms, const std::vector<Dot>& names, bool is_closed) {
+  json out{{"dot", to_string(dot)},
+           {"expires_ms", until_ms == crdt::kNever ? json() : json(until_ms)},
+           {"names", json::array()},
+           {"closed", is_closed}};
+  for (const Dot& named : names) out["names"].push_back(to_string(named));
+  return out;
+}
+
+json key_timers_json(const crdt::KeyRows& key) {
+  json out = json::array();
+  for (const crdt::Row row = key.stored(crdt::string_row()); const crdt::Timer& timer : row.timers) {
+    out.push_back(timer_json(timer.dot, timer.until_ms, timer.names, timer.is_closed()));
+    if (timer.scope) out.back()["seen"] = clock_json(timer.scope->seen);
+  }
+  return out;
+}
+
+// These timers are reported apart from their fields, which are compared with the reports of older nodes.
+json field_timers_json(const crdt::KeyRows& key, const std::vector<crdt::InspectedField>& fields) {
+  json out = json::array();
+  for (size_t i = 0; i < fields.size(); ++i)
+    for (const crdt::Row row = key.stored(crdt::field_row(fields[i].name)); const crdt::Live& l : row.live) {
+      if (!l.is_field_timer) continue;
+      out.push_back(timer_json(l.dot, l.field_until_ms, crdt::names_in(l), l.is_closed_timer()));
+      out.back()["field_index"] = i;
+    }
   return out;
 }
 
@@ -608,10 +639,9 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   for (const Dot& fence : found.fences) out["fences"].push_back(to_string(fence));
   for (const auto& hidden : found.fenced_values)
     out["fenced_values"].push_back(sibling_json(hidden, limits.value_bytes));
-  out["timers"] = json::array();
-  for (const auto& [dot, until_ms] : found.timers)
-    out["timers"].push_back(
-        {{"dot", to_string(dot)}, {"expires_ms", until_ms == crdt::kNever ? json() : json(until_ms)}});
+  out["timers"] = found.timers.empty() ? json::array() : key_timers_json({partition->data(), key});
+  if (found.type == crdt::Type::map)
+    out["field_timers"] = field_timers_json({partition->data(), key}, found.fields);
   const crdt::Life life = crdt::life_of(partition->data(), key);
   out["expires_ms"] = life.until_ms == crdt::kNever ? json() : json(life.until_ms);
   show_real_times(out, partition->data().lead());

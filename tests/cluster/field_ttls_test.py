@@ -119,6 +119,17 @@ class TwoRegions(SharedClusterTest):
         replicas = self.cluster.atoll("inspect", key, "--json", check=False)
         return max(map(int, re.findall(r'"field_count": ?(\d+)', replicas)))
 
+    def test_inspect_shows_each_timer_with_its_values(self):
+        for words in (("HSET", "h", "a", 1, "b", 2), ("HEXPIREAT", "h", LATER, *fields("b")), ("EXPIREAT", "h", LATER),
+                      ("SET", "s", "v", "EX", 1000), ("PERSIST", "s")):
+            insist(self.eu, *words)
+        self.equal()
+        shown = self.cluster.atoll("inspect", "h")
+        self.assertRegex(shown, r"(?s)\n  2 +(\S+) .*field b: \S+ expires 2096\S+, for the values \1")
+        self.assertRegex(shown, r"key: \S+ expires 2096\S+, has seen \d")
+        self.assertNotIn("field a:", shown)
+        self.assertRegex(self.cluster.atoll("inspect", "s"), r"(?s)\n  v +(\S+) .*removes the TTL, for the values \1")
+
     @unittest.skipUnless(shutil.which(REDIS_8), "runs only if ATOLL_REDIS_8 names a server of Redis 8.8")
     def test_commands_agree_with_redis(self):
         dice = random.Random(1)

@@ -208,6 +208,29 @@ void print_fields(const Json& content) {
   if (fields.size() > kShownElementsMax) std::cout << "  ... --json shows " << fields.size() << "\n";
 }
 
+std::string timer_text(const Json& timer) {
+  const std::string until = wall_time(timer, "expires_ms");
+  std::string text = text_of(timer, "dot") + (until == "-" ? " removes the TTL" : " expires " + until);
+  const auto names = timer.value("names", std::vector<std::string>());
+  if (!names.empty()) text += ", for the values";
+  for (const std::string& dot : names) text += " " + dot;
+  if (const Json seen = timer.value("seen", Json()); !seen.empty()) text += ", has seen " + clock_text(seen);
+  return timer.value("closed", false) ? text + ", covers no other values" : text;
+}
+
+// Replicas with equal content may hold different timers, so the heading names the replica.
+void print_timers(const Replica& replica) {
+  std::string lines;
+  for (const Json& timer : replica.answer.value("timers", Json::array()))
+    lines += "    key: " + timer_text(timer) + "\n";
+  const Json fields = replica.answer.value("fields", Json::array());
+  for (const Json& timer : replica.answer.value("field_timers", Json::array()))
+    if (const size_t at = timer.value("field_index", fields.size());
+        at < std::min(kShownElementsMax, fields.size()))
+      lines += "    field " + bytes_text(fields[at], "field") + ": " + timer_text(timer) + "\n";
+  if (!lines.empty()) std::cout << "  TTL changes stored on " << replica.node->name << ":\n" << lines;
+}
+
 void print_groups(const std::vector<Group>& groups) {
   for (size_t i = 0; i < groups.size(); ++i) {
     const Json& content = groups[i].content;
@@ -222,6 +245,7 @@ void print_groups(const std::vector<Group>& groups) {
     print_totals(content.value("totals", Json()));
     print_elements(content);
     print_fields(content);
+    print_timers(*groups[i].replicas.front());
     print_siblings("overwritten unseen", content.value("journal", Json()));
     for (const std::string& dot : content.value("fences", std::vector<std::string>()))
       std::cout << "  fence: the delete " << dot << " hides concurrent writes\n";
