@@ -32,11 +32,13 @@ Result<Bytes> JoinHandler::operator()(BytesView message, const topology::Revisio
     return {Errc::unavailable,
             "this node has not yet received the grants of the user who made the token. Repeat this command "
             "with the same token, and check `atoll status` if the error persists"};
+  // Users files have no order, so a grant that has not arrived looks like a revoked grant.
   if (is_pending(*state) && !may_invite(invitation->inviter))
     return {
         Errc::forbidden,
-        "the token has ended, because the credential that made it has lost its grant to operate the cluster. "
-        "Make a new token with `atoll node invite " +
+        "the token has ended, or this node's users are outdated: here, the credential that made the token "
+        "lacks its grant to operate the cluster. If `atoll status` says that the nodes' users differ, repeat "
+        "this command once they agree. Otherwise make a new token with `atoll node invite " +
             invitation->name + "`"};
 
   JoinReply reply{request->challenge, now, settings(), {}, {}};
