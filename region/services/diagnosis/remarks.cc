@@ -26,7 +26,7 @@ std::string where_lagging(const Reports& nodes, const std::string& name) {
   if (partitions.empty()) return {};
   if (partitions.size() > kNamedMax) return " in " + std::to_string(partitions.size()) + " partitions";
   std::string numbers;
-  for (const uint32_t id : partitions) append(numbers, std::to_string(id));
+  for (const uint32_t id : partitions) numbers += (numbers.empty() ? "" : ", ") + std::to_string(id);
   return (partitions.size() == 1 ? " in partition " : " in partitions ") + numbers;
 }
 
