@@ -83,7 +83,7 @@ void Upkeep::trim_changes() {
   const uint64_t kept_ms = node_.topology.feed_hours * kFeedHourMs;
   const auto is_due = [&](const ChangeIndex& index) {
     if (index.has_stored_blocks() && (node_.store.disk_full() || index.oldest_ms() == 0)) return true;
-    // A replica that a sync has filled can index a fold before it has any timestamp.
+    // An older program may have indexed a fold without a time.
     return index.bytes() > 0 && index.oldest_ms() > 0 && index.oldest_ms() + kept_ms < node_.data_time_ms();
   };
   storage::Batch batch;

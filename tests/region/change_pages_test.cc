@@ -25,7 +25,8 @@ namespace {
 constexpr uint64_t kBeginMs = 1'000'000;
 
 struct Site : testing::CoordinatorRig {
-  explicit Site(uint32_t number = 1, uint64_t bytes_max = 1U << 20, uint32_t regions = 1)
+  explicit Site(uint32_t number = 1, uint64_t bytes_max = 1U << 20, uint32_t regions = 1,
+                uint64_t stamp_ms = kBeginMs)
       : CoordinatorRig(regions) {
     node.own.joining = false;
     node.own.random = number;
@@ -33,7 +34,7 @@ struct Site : testing::CoordinatorRig {
     node.topology.feed_hours = 1;
     node.topology.feed_bytes_max = bytes_max;
     held.hold_own();
-    set_time(kBeginMs);
+    set_time(stamp_ms);
   }
   region::Partition& own() { return *held.wake(PartitionId{0}); }
   void set_time(uint64_t now_ms) {
@@ -415,6 +416,25 @@ TEST_CASE("feed: a fold leaves out an update that an incomplete page has shown, 
   rebuilt.merge(crdt::encode(delta));
   follower.query.page_size = region::kChangesMax;
   CHECK(follower.read(rebuilt).reset == (is_lost ? ResetCause::synced : ResetCause::none));
+}
+
+TEST_CASE("feed: a replica without a timestamp fills a block with a fold, the block stays for its hour") {
+  Site site(1, 1'000, 1, 0);
+  site.node.now.wall_ms = kBeginMs;
+  while (!site.own().changes.has_stored_blocks()) {
+    crdt::Fold fold{.issued = site.own().data().clock()};
+    crdt::append_floor(fold.floors, site.node.self, site.node.own.start++);
+    crdt::Delta delta;
+    delta.key = Key("s");
+    delta.dots.insert({site.node.actor(), 1});
+    delta.fold = std::make_shared<const crdt::Fold>(std::move(fold));
+    site.merge(crdt::encode(delta));
+  }
+  site.upkeep.tick();
+  CHECK(site.own().changes.has_stored_blocks());
+  site.set_time(kBeginMs + 3'600'001);
+  site.upkeep.tick();
+  CHECK_FALSE(site.own().changes.has_stored_blocks());
 }
 
 TEST_CASE("feed: the entries of folds are trimmed, the reset tells whether a shown update was lost") {
