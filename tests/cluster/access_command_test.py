@@ -169,6 +169,18 @@ class OutdatedFiles(AccessTest):
         self.site.start("eu-1", "cluster.toml", "--config", "users.toml")
         self.assertTrue(self.admits("shop", password))
 
+    def test_a_node_with_an_outdated_file_does_not_just_call_a_new_token_ended(self):
+        self.begin("eu-1", "us-1", with_file=True)
+        shutil.copy(self.site.path("access.toml"), self.site.path("old.toml"))
+        self.site.write("lagging.toml", '[access]\nfile = "%s"\n' % self.site.path("old.toml"))
+        self.done("access add anna --may operate --key anna.key")
+        wait_until("the nodes know anna", lambda: self.run_atoll("status --key anna.key").returncode == 0)
+        token = json.loads(self.done("node invite eu-2 --json --key anna.key"))[0]["token"]
+        self.site.start("us-1", "cluster.toml", "--config", "lagging.toml")
+        os.makedirs(self.site.path("new", "data"))
+        join = "node join 127.0.0.1:%d --address 127.0.0.2 -t new/topology.toml --data new/data"
+        self.assertIn("users are outdated", self.run_atoll(join % self.site.port("us-1", "client"), token).stderr)
+
     def test_status_reports_an_adopted_file_until_it_is_deleted(self):
         self.begin("eu-1", with_file=True)
         self.done("access adopt --key eu-1/node.key")
