@@ -9,6 +9,7 @@
 #include "crdt/bits/sketch.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
@@ -104,6 +105,36 @@ json clock_json(const crdt::DotSet& clock) {
                   std::to_string(interval.last);
     out[to_string(entry.actor)] = counters;
   }
+  return out;
+}
+
+json timer_json(const Dot& dot, uint64_t until_ms, const std::vector<Dot>& names, bool is_closed) {
+  json out{{"dot", to_string(dot)},
+           {"expires_ms", until_ms == crdt::kNever ? json() : json(until_ms)},
+           {"names", json::array()},
+           {"closed", is_closed}};
+  for (const Dot& named : names) out["names"].push_back(to_string(named));
+  return out;
+}
+
+json key_timers_json(const crdt::KeyRows& key) {
+  json out = json::array();
+  for (const crdt::Row row = key.stored(crdt::string_row()); const crdt::Timer& timer : row.timers) {
+    out.push_back(timer_json(timer.dot, timer.until_ms, timer.names, timer.is_closed()));
+    if (timer.scope) out.back()["seen"] = clock_json(timer.scope->seen);
+  }
+  return out;
+}
+
+// These timers are reported apart from their fields, which are compared with the reports of older nodes.
+json field_timers_json(const crdt::KeyRows& key, const std::vector<crdt::InspectedField>& fields) {
+  json out = json::array();
+  for (size_t i = 0; i < fields.size(); ++i)
+    for (const crdt::Row row = key.stored(crdt::field_row(fields[i].name)); const crdt::Live& l : row.live) {
+      if (!l.is_field_timer) continue;
+      out.push_back(timer_json(l.dot, l.field_until_ms, crdt::names_in(l), l.is_closed_timer()));
+      out.back()["field_index"] = i;
+    }
   return out;
 }
 
@@ -264,9 +295,9 @@ const char* limit_name(wan::Streams::Limit limit) {
 }  // namespace
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
-                        const wan::Detours& detours, const Health& health, Departures& departures,
-                        const Cuts& cuts, const pubsub::Broker& broker, const UsersPort& users,
-                        const RaceRecords& races, const DatabaseReport& databases,
+                        const wan::Detours& detours, const Health& health, Readiness& readiness,
+                        Departures& departures, const Cuts& cuts, const pubsub::Broker& broker,
+                        const UsersPort& users, const RaceRecords& races, const DatabaseReport& databases,
                         const std::string& wait_fault, uint64_t last_backup_ms) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.agreed_time_ms();
@@ -313,6 +344,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                                     {"leaving", peer.leaving}};
     if (const auto forwarder = detours.forwarder_of(number))
       peers[state.name_of(number)]["via"] = state.name_of(*forwarder);
+    if (peer.is_catching_up())
+      for (const PartitionId id : node.catch_up().lagging_partitions(number))
+        peers[state.name_of(number)]["lags_in"].push_back(raw(id));
   }
   const Differing differing = differing_of(state);
   const std::string certificate_fault = state.host.certificate_fault();
@@ -335,6 +369,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const bool delays_readiness =
       is_catching_up &&
       (state.joined_at.ns == INT64_MIN || state.now.monotonic - state.joined_at < kUnreadyWhileCatchingUp);
+  const bool is_fit = !state.own.joining && !is_leaving && state.region_serves() &&
+                      state.own.standing == region::Standing::vote && !users.refuses_clients() &&
+                      !delays_readiness;
   json regions = json::object();
   for (const topology::Region& region : state.topology.regions) {
     if (region.id == state.region || topology::is_gone(region)) continue;
@@ -391,9 +428,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"start", state.own.start},
       // These fields say whether the node serves requests. `atoll dev up` waits until the node does.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
-      {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
-                    state.own.standing == region::Standing::vote && !users.refuses_clients() &&
-                    !delays_readiness},
+      {"ready", readiness.update(is_fit, unserved == 0)},
       {"leaving", is_leaving},
       {"catching_up", is_catching_up},
       {"cluster_port", state.host.slot_map ? state.host.slot_map->members.front().address.text() : ""},
@@ -604,10 +639,9 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   for (const Dot& fence : found.fences) out["fences"].push_back(to_string(fence));
   for (const auto& hidden : found.fenced_values)
     out["fenced_values"].push_back(sibling_json(hidden, limits.value_bytes));
-  out["timers"] = json::array();
-  for (const auto& [dot, until_ms] : found.timers)
-    out["timers"].push_back(
-        {{"dot", to_string(dot)}, {"expires_ms", until_ms == crdt::kNever ? json() : json(until_ms)}});
+  out["timers"] = found.timers.empty() ? json::array() : key_timers_json({partition->data(), key});
+  if (found.type == crdt::Type::map)
+    out["field_timers"] = field_timers_json({partition->data(), key}, found.fields);
   const crdt::Life life = crdt::life_of(partition->data(), key);
   out["expires_ms"] = life.until_ms == crdt::kNever ? json() : json(life.until_ms);
   show_real_times(out, partition->data().lead());
