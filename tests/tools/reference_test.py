@@ -60,6 +60,17 @@ class Reference(unittest.TestCase):
                     flags = {flag for entry in command.options() for flag in entry.flags()}
                     self.assertLessEqual({word for word in words if re.match(r"(?!-inf$)--?[a-z]", word)}, flags)
 
+    def test_every_note_is_in_the_help_of_its_command_and_in_the_man_page(self):
+        noted = set(re.findall(r'\{"(atoll [a-z -]+)",', (SOURCE / "tools/atoll/base/notes.cc").read_text()))
+        self.assertIn("atoll access", noted)
+        self.assertEqual(noted, {name for name, page in self.helps.items() if page.notes()})
+        man_page = manual.man_page(self.helps["atoll"], 1, "")
+        self.assertEqual([name for name in noted if manual.escape(self.helps[name].notes()) not in man_page], [])
+
+    def test_the_reference_keeps_the_optional_part_of_a_value(self):
+        self.assertIn("`--cache [N=]SIZE`", self.page)
+        self.assertIn("`--database N[:M]`", self.page)
+
     def test_every_setting_is_in_the_reference(self):
         allowed = re.findall(r"\b(section|document)\.allow\(\s*\{([^}]*)\}",
                              (SOURCE / "region/io/config/settings.cc").read_text())

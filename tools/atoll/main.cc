@@ -16,6 +16,7 @@
 #include "tools/atoll/base/checked_options.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/examples.h"
+#include "tools/atoll/base/notes.h"
 #include "tools/atoll/base/output.h"
 #include "tools/atoll/base/plain_stream.h"
 #include "tools/atoll/base/run.h"
@@ -187,6 +188,7 @@ int run_command(const std::vector<std::string>& words, ShellState* shell) {
              "With a topology file and users, name your secret key with --key FILE after the command, or "
              "with ATOLL_KEY.");
   add_examples(app, "atoll");
+  add_notes(app, "atoll");
   check_options(app);
   take_words_as_typed(app);
   try {

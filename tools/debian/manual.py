@@ -54,6 +54,10 @@ class Help:
     def options(self) -> list[Entry]:
         return self.sections.get("Options", [])
 
+    def notes(self) -> str:
+        """The paragraph under "Notes:" as one line, or an empty string."""
+        return " ".join(f"{entry.name} {entry.text}".strip() for entry in self.sections.get("Notes", []))
+
     def tree(self) -> Iterator["Help"]:
         yield self
         for subcommand in self.subcommands:
@@ -134,6 +138,8 @@ def shared_options(page: Help) -> list[Entry]:
 
 def command_section(command: Help, shared: list[Entry]) -> list[str]:
     lines = [".SS " + escape(command.usage), escape(command.about)]
+    if command.notes():
+        lines += [".PP", escape(command.notes())]
     for title in ("Positionals", "Options"):
         for entry in without_help(command.sections.get(title, [])):
             if entry not in shared:
@@ -160,7 +166,7 @@ def man_page(page: Help, section: int, version: str) -> str:
     if page.subcommands:
         lines.append(".SH COMMANDS")
         for command in page.tree():
-            if command is not page and (without_help(command.options()) or not command.subcommands):
+            if command is not page and (without_help(command.options()) or command.notes() or not command.subcommands):
                 lines += command_section(command, shared)
     lines += [".SH EXAMPLES", *examples(page)]
     if page.footer:

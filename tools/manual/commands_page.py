@@ -24,17 +24,22 @@ def prose(text: str) -> str:
     parts = re.sub(r" \[Exactly .*\]", "", text).split("`")
     parts[::2] = [re.sub(r"(?<!\S)--[a-z][a-z-]*", r"`\g<0>`", re.sub(r"[*<\\]", r"\\\g<0>", part))
                   for part in parts[::2]]
-    return "`".join(parts) + "."
+    return "`".join(parts).removesuffix(".") + "."
 
 
 def item(entry: Entry) -> str:
     """Describes an option or an argument, without the notation of the library that parses the command line."""
     name, _, value = re.split(r" (?:Excludes:|Needs:|REQUIRED|\.\.\.)", entry.name)[0].partition(" ")
-    value, _, default = value.partition("=")
-    value = "|".join(entry.choices()) or re.sub(r"^(U?INT|FLOAT)$", "N", value.partition(":")[0])
+    # Within brackets, as in [N=]SIZE and N[:M], "=" and ":" belong to the value's name.
+    value, default = [*re.split(r"=(?!\])", value, maxsplit=1), ""][:2]
+    value = "|".join(entry.choices()) or re.sub(r"^(U?INT|FLOAT)$", "N", re.split(r"(?<!\[):", value)[0])
     usage = " ".join([", ".join(entry.flags()), value]).strip() if entry.flags() else name
     required = " (required)" if entry.flags() and "REQUIRED" in entry.name else ""
     return f"- `{usage}`: " + prose(entry.text + required + (f" (default: `{default}`)" if default else ""))
+
+
+def notes(command: Help) -> str:
+    return prose(command.notes()) if command.notes() else ""
 
 
 def describe(command: Help, common: list[str], explained: dict[str, str]) -> list[str]:
@@ -53,7 +58,7 @@ def describe(command: Help, common: list[str], explained: dict[str, str]) -> lis
             references.setdefault(first, []).append(f"`{entry.flags()[-1]}`")
     items += [f"- {', '.join(flags)}: as for `{first}`." for first, flags in references.items()]
     usage = re.sub(r" \[(OPTIONS|SUBCOMMAND)\]|\(\dx\)", "", command.usage)
-    return [f"**`{usage}`**: {prose(command.about)}", "\n".join(items)]
+    return [f"**`{usage}`**: {prose(command.about)}", notes(command), "\n".join(items)]
 
 
 def commands_page(programs: Path) -> str:
@@ -68,6 +73,7 @@ def commands_page(programs: Path) -> str:
     explained: dict[str, str] = {}
     for title, pages in sections.items():
         blocks.append("## " + title)
+        blocks += [notes(family) for family in families if family.command == title and family not in pages]
         counts = Counter(item(entry) for page in pages for entry in page.options())
         shared = [text for text, count in counts.items()
                   if text not in general and (count >= COMMON_TO or count == len(pages) > 2)]
