@@ -32,6 +32,7 @@ QUESTIONS = {
     "value size limit": "reference/limits",
     "OOM": "operations/sizing",
     "HGETALL": "reference/redis",
+    "Django Celery": "operations/web-application",
     "RPO": "concepts/guarantees",
     "uninstall": "operations/install",
     "ElastiCache": "operations/migrating",
