@@ -25,8 +25,8 @@ class Readiness {
   bool may_await_elections() const;
 
   const region::Node& node_;
-  std::optional<Instant>
-      served_at_;  // While the node is ready, all partitions were last served at this time.
+  // While the node is ready, all partitions were last served at this time.
+  std::optional<Instant> served_at_;
 };
 
 }  // namespace atolldb::node
