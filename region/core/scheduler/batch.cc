@@ -230,8 +230,7 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (steps_left == 0) return Progress::paused;
     const size_t bytes_before = reply_bytes();
     const bool is_independent = commands_->is_independent();
-    if (arg::IsBundle::of(transaction) && !draft_.admit_in_bundle(**next, is_independent))
-      return {Errc::refused, "a blocked client has to pop between these commands; send them separately"};
+    if (arg::IsBundle::of(transaction)) draft_.begin_bundle_step();
     if (is_independent && !script_) draft_.begin_program();
     if (effects_ != 0 && !script_)
       draft_.report_to(is_independent || is_reply_record((*next)->key) ? nullptr : &effects_);
@@ -242,9 +241,9 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (may_return_destroyed(effects_) && arg::RefusesPops::of(transaction)) return refusal_of_pop();
     if (draft_.further_keys() >= limit_of(SizeLimit::draft_keys, kDraftKeysMax))
       return too_many_keys(transaction.key);
-    // The sender repeats a refused bundle in halves (rule 50), so the move can run between its commands.
-    if (arg::IsBundle::of(transaction) && draft_.has_overtaken_move())
-      return {Errc::refused, "a blocked move has to run between these commands; send them separately"};
+    // The sender repeats a refused bundle in halves (rule 50), so the client can pop between its commands.
+    if (arg::IsBundle::of(transaction) && draft_.has_overtaken_blocked())
+      return {Errc::refused, "a blocked client has to pop between these commands; send them separately"};
     // A removal has no size limit once it is alone.
     if (removal_ && arg::IsBundle::of(transaction)) return crdt::needs_portions();
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};

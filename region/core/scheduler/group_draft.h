@@ -30,10 +30,10 @@ class GroupDraft {
     virtual crdt::Replica& stored() = 0;
     // Sees each operation before it runs. Returns false if woken clients have to pop first (rule 43).
     virtual bool admit(const Request&) { return true; }
-    // Sees each request of a bundle before it runs. Returns false if blocked clients have to pop first.
-    virtual bool admit_in_bundle(const Request&, bool /*is_independent*/) { return true; }
-    // Returns whether an operation has used a list that a blocked move should have changed first (rule 43).
-    virtual bool has_overtaken_move() const { return false; }
+    // The next request of a bundle is about to run.
+    virtual void begin_bundle_step() {}
+    // Returns whether the bundle has used a key that a blocked client should have changed first (rule 43).
+    virtual bool has_overtaken_blocked() const { return false; }
 
    protected:
     ~Gate() = default;
@@ -103,9 +103,9 @@ class GroupDraft {
   bool end_savepoint(bool keeps, size_t& rows_left, std::list<Request>& repeated);
   bool has_writes() const { return savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes; }
   bool needs_several_updates() const { return needing_several_ > 0; }
-  bool has_overtaken_move() const { return gate_ != nullptr && gate_->has_overtaken_move(); }
-  bool admit_in_bundle(const Request& request, bool is_independent) {
-    return gate_ == nullptr || gate_->admit_in_bundle(request, is_independent);
+  bool has_overtaken_blocked() const { return gate_ != nullptr && gate_->has_overtaken_blocked(); }
+  void begin_bundle_step() {
+    if (gate_ != nullptr) gate_->begin_bundle_step();
   }
   size_t rows_changed() const { return rows_; }
   // These estimate the size of the buffered values of all keys, and of all keys but the first.

@@ -56,7 +56,7 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
     types_before_.clear();
     fed_sources_.clear();
     pushed_.clear();
-    has_overtaken_move_ = false;
+    has_overtaken_blocked_ = false;
   }
   return ran;
 }
@@ -70,7 +70,7 @@ bool KeyBatch::admit(const Request& operation) {
   if (runs_bundle_) {
     note_in_bundle(operation);
     if (pushed_.contains(operation.key) && type_of(operation.key) != crdt::Type::none) {
-      has_overtaken_move_ |= overtakes_blocked(operation, type_of(operation.key), batch.draft(), stored());
+      has_overtaken_blocked_ |= overtakes_blocked(operation, type_of(operation.key), batch.draft(), stored());
       return true;
     }
     if (!reads_key(operation.op) && awaited.concerns(operation.key)) {
@@ -102,7 +102,7 @@ void KeyBatch::note_in_bundle(const Request& operation) {
   if (has_trait(operation.op, op_table::kAddsItems)) {
     if (awaited.has_blocked_move(operation.key)) fed_sources_.insert(operation.key);
   } else if (!fed_sources_.empty()) {
-    has_overtaken_move_ |=
+    has_overtaken_blocked_ |=
         awaited.any_upstream(operation.key, [this](KeyView key) { return fed_sources_.contains(key); });
   }
 }
@@ -110,9 +110,8 @@ void KeyBatch::note_in_bundle(const Request& operation) {
 // The coordinator cannot tell the transactions of a bundle apart, so each request of a command counts as a
 // step of its own, and so does a whole script. A needless refusal only costs the sender round trips (rule
 // 50).
-bool KeyBatch::admit_in_bundle(const Request&, bool) {
+void KeyBatch::begin_bundle_step() {
   for (const Key& key : pushed_) types_before_.erase(key);
-  return true;
 }
 
 bool KeyBatch::add_part(const Request& part) {

@@ -79,10 +79,10 @@ struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrite
   crdt::Replica& stored() override { return term_.partition.data(); }
   bool admit(const Request& operation) override;
   void note_in_bundle(const Request& operation);
-  bool admit_in_bundle(const Request& request, bool is_independent) override;
+  void begin_bundle_step() override;
   bool has_changed(const Key& key) const override { return changed_.contains(key); }
   crdt::Type type_of(const Key& key) override;
-  bool has_overtaken_move() const override { return has_overtaken_move_; }
+  bool has_overtaken_blocked() const override { return has_overtaken_blocked_; }
 
   Term& term_;
   KeyWaits& waits_;
@@ -90,11 +90,11 @@ struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrite
   const uint64_t syncs_;  // This was Term::syncs when the batch began.
   size_t& node_bytes_;
   size_t bytes_ = 0;
-  bool runs_bundle_ = false, has_overtaken_move_ = false;
+  bool runs_bundle_ = false, has_overtaken_blocked_ = false;
   // These hold only keys on which clients block.
   std::set<Key, KeyLess> changed_;      // by the requests that have ended
   std::set<Key, KeyLess> fed_sources_;  // The running bundle has pushed to these sources of blocked moves.
-  std::set<Key, KeyLess> pushed_;       // Its plain commands have added items to these keys.
+  std::set<Key, KeyLess> pushed_;       // The running bundle may have added items to these keys.
   std::map<Key, crdt::Type> types_before_;  // The running request has found these types at its first use.
 };
 
