@@ -77,6 +77,7 @@ TEST_CASE("order: a pipelined removal is too large for a transaction, it goes on
   const auto [line, op] = GENERATE(table<Bytes, Op>({{"ZREMRANGEBYRANK a 0 -1", Op::zremrange},
                                                      {"XTRIM a MAXLEN 0", Op::xtrim},
                                                      {"XGROUP DELCONSUMER a g c", Op::xgroup}}));
+  const Errc refusal = GENERATE(Errc::too_large, Errc::full);
   OrderFixture f;
   f.node.stretched = true;
   f.node.bundles_pops = [] { return true; };
@@ -84,7 +85,7 @@ TEST_CASE("order: a pipelined removal is too large for a transaction, it goes on
   for (const bool is_bundle : {true, false}) {
     REQUIRE(f.asked.size() == 1);
     CHECK(region::arg::IsBundle::of(f.asked.front().request) == is_bundle);
-    f.answer(f.next(), region::rejected(Errc::too_large, "large"));
+    f.answer(f.next(), region::rejected(refusal, "large"));
   }
   REQUIRE(f.asked.size() == 1);
   CHECK(f.asked.front().request.op == op);

@@ -299,7 +299,7 @@ void Pipeline::prepare(Request& request) const {
 }
 
 void Pipeline::answer(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked) {
-  if (response.code == Errc::too_large || !split_.empty())
+  if (response.code == Errc::too_large || response.code == Errc::full || !split_.empty())
     if (try_answer_split(slot, number, response, asked)) return;
   std::vector<RequestOrder::Answer> others;
   if (const std::optional<uint32_t> part = order_.finish(number, response, others))

@@ -87,7 +87,10 @@ void write_last_reply(Conversation& c, Response&& response) {
 }
 
 bool splits_after(const Conversation& c, const Response& response) {
-  return c.may_split && response.outcome == region::Outcome::rejected && response.code == Errc::too_large;
+  if (!c.may_split || response.outcome != region::Outcome::rejected) return false;
+  // A full disk may still have room for the portions of a removal from one key.
+  return response.code == Errc::too_large ||
+         (response.code == Errc::full && !may_name_several_keys(*find_command(c.words.front())));
 }
 
 // The delete of a single key has no size limit (rule 90), and neither has a removal in portions.
