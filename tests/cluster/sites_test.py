@@ -163,9 +163,22 @@ class Applications(SharedClusterTest):
                  ("XGROUP CREATE events group 0 MKSTREAM", "OK"), ("XGROUP CREATECONSUMER events group one", 1),
                  ("ZADD window 1 a 2 b", 2), ("ZREMRANGEBYSCORE window 0 1", 1), ("XADD events 1 a b", b"1-0"),
                  ("XTRIM events MAXLEN 0", 1), ("XGROUP DESTROY events group", 1), ("ZCARD window", 1),
+                 ("SADD some a b", 2), ("SUNIONSTORE all some none", 2), ("ZINTERSTORE window 2 window all", 1),
+                 ("ZSCORE window b", b"3"), ("BITOP OR bits one two", 1), ("GET bits", b"3"), ("PFADD seen a", 1),
+                 ("PFMERGE sum seen", "OK"), ("PFCOUNT sum", 1),
                  ("EXISTS from to three", 1))
         self.clients[1].socket.sendall("".join(line + "\r\n" for line, _ in steps).encode())
         self.assertEqual([(line, self.clients[1].read()) for line, _ in steps], list(steps))
+
+    def test_large_stores_of_a_pipeline_commit_one_by_one(self):
+        client, observer = self.clients[1], self.clients[0]
+        for first in range(0, 60_000, 10_000):
+            client.call("SADD", "large", *range(first, first + 10_000))
+        client.raw(b"SET stage 1\r\nCOPY large large:1\r\nCOPY large large:2\r\nSET stage 2\r\n"
+                   b"SUNIONSTORE large:3 large:1 large:2\r\nSCARD large:3\r\n")
+        self.assertEqual(client.read(), "OK")
+        self.assertEqual(observer.call("GET", "stage"), b"1")
+        self.assertEqual([client.read() for _ in range(5)], [1, 1, "OK", 60_000, 60_000])
 
     def test_the_slow_log_allows_for_the_distance(self):
         client, name = self.clients[0], "slowlog-log-slower-than"

@@ -64,6 +64,8 @@ TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their 
       {"RENAME a b\nCOPY b c\nSORT c STORE d\nMSETNX e 1 f 1\nGET e\n", "a*|"},
       {"XGROUP CREATE a g 0\nXGROUP SETID a g 0\nXGROUP CREATECONSUMER a g c\nGET b\n", "a*|"},
       {"ZREMRANGEBYSCORE a 0 1\nXTRIM b MAXLEN 1\nXGROUP DESTROY b g\nZCARD a\n", "a*|"},
+      {"SUNIONSTORE a b c\nZINTERSTORE b 2 b c\nZRANGESTORE c b 0 1\nSMEMBERS a\n", "a*|"},
+      {"BITOP OR a b c\nPFMERGE b c d\nGET a\n", "a*|"},
   }));
   CAPTURE(lines);
   OrderFixture f;
@@ -92,6 +94,33 @@ TEST_CASE("order: a pipelined removal is too large for a transaction, it goes on
   f.answer(f.next(), Response{.number = 7});
   CHECK(f.rounds() == "a|");
   CHECK(f.output() == "+OK\r\n:7\r\n:1\r\n");
+}
+
+TEST_CASE("order: a pipelined store leaves its bundle, it is as patient as a lone command", "[resp]") {
+  OrderFixture f;
+  f.node.stretched = true;
+  f.node.bundles_pops = [] { return true; };
+  f.send_lines("SELECT 1\n" + Bytes(GENERATE("SUNIONSTORE a b c", "COPY a b")) + "\nDEL a\n");
+  for (const bool is_alone : {false, true}) {
+    REQUIRE(f.asked.size() == 1);
+    CHECK(region::is_yielding(f.asked.front().request) == is_alone);
+    CHECK((f.asked.front().request.deadline_ms > 30'000) == is_alone);
+    f.answer(f.next(), region::rejected(Errc::too_large, "large"));
+  }
+}
+
+TEST_CASE("order: a pipelined store is too large for a transaction, later commands await its requests",
+          "[resp]") {
+  OrderFixture f;
+  f.node.stretched = true;
+  f.node.bundles_pops = [] { return true; };
+  f.send_lines("SELECT 1\nPFMERGE a b c\nDEL d\n");
+  for (int refusals = 0; refusals < 2; ++refusals)
+    f.answer(f.next(), region::rejected(Errc::too_large, "large"));
+  REQUIRE(f.asked.size() == 2);
+  for (const Connection::Asked& read : std::exchange(f.asked, {})) f.answer(read, Response{});
+  CHECK(f.rounds() == "a|d|");
+  CHECK(f.output() == "+OK\r\n+OK\r\n:1\r\n");
 }
 
 TEST_CASE("order: a stretched cluster has an older node, a pop does not join the bundle of a push",

@@ -30,6 +30,9 @@ constexpr size_t kBytesOfBatchedRow = 256, kReadsOfBatchedRow = 16;
 constexpr size_t kSharedUpdateBytesMax = 4U << 20;
 
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
+// Between sites, a bundle may hold commands on whole collections, which would share one timeout. This much
+// work takes about as long as the round trip that the bundle saves.
+constexpr uint64_t kCommandStepsOfBundleMax = 30'000'000;
 // A transaction stores a large result, and builds its update, in portions of this many rows.
 constexpr size_t kRowsOfPortion = 1'024;
 constexpr size_t kRemovedAtOnceMin = 64;  // This applies to transactions on nodes with tiny steps.
@@ -190,6 +193,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
   if (is_first) is_under_way_ ? draft_.stop_sharing() : draft_.expect_releases();
   if (!std::exchange(is_under_way_, true)) {
     commands_ = interpreter_.begin_transaction(seed_ = seed);
+    command_steps_ = 0;
     effects_ = arg::ReportsEffects::of(transaction) ? effect::kReported : 0;
     if (arg::HasChecks::of(transaction)) commands_ = begin_checked_write(std::move(commands_));
   }
@@ -250,6 +254,9 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (const Status fits = check_size(draft_.latest_key()); !fits) return fits.error();
     steps_ += kStepsOfRequest + commands_->take_steps() +
               (reply_bytes() - bytes_before) / ScriptBudget::kBytesInStep;
+    if (width_ > 1 && arg::IsBundle::of(transaction) && !is_independent) command_steps_ += steps_;
+    if (command_steps_ > kCommandStepsOfBundleMax)
+      return {Errc::too_large, "these commands take too long for one request; send them separately"};
     steps_left -= std::min(steps_left, std::exchange(steps_, 0));
   }
 }

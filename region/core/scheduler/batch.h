@@ -98,7 +98,8 @@ class Batch final : KeyDraft::Meter {
   bool is_under_way_ = false;  // The transaction has paused, or stays open for a further part.
   uint32_t effects_ = 0;       // This stays 0 unless the transaction has asked for a report.
   uint64_t seed_ = 0;
-  uint64_t steps_ = 0;  // the steps that have not been subtracted from `steps_left` yet
+  uint64_t steps_ = 0;          // the steps that have not been subtracted from `steps_left` yet
+  uint64_t command_steps_ = 0;  // A bundle has spent so many steps, apart from scripts and plain requests.
   // While a large STORE result is written in portions, these fields count the arguments that have been stored
   // so far, and the members that those arguments have added.
   size_t replaced_ = 0;

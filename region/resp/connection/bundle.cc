@@ -9,6 +9,7 @@
 #include "region/request/request_move.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_script.h"
+#include "region/resp/connection/lone_command.h"
 #include "region/resp/protocol/parser.h"
 
 namespace atolldb::resp {
@@ -21,6 +22,16 @@ constexpr size_t kItemsOfProgram = 64;  // A script or transaction weighs as muc
 // Returns the sources of a transaction's scripts, and the channels on which they may publish.
 std::span<const Bytes> texts_of(const Request& transaction) {
   return std::span(transaction.args).subspan(region::kTransactionTextsFrom + region::kGroupArgs);
+}
+
+// These two undo make_patient(), because the other members must neither be overtaken nor wait for so long.
+int64_t flags_in_bundle(const Request& transaction) {
+  return transaction.amount & ~static_cast<int64_t>(region::TransactionFlag::yields);
+}
+
+uint32_t timeout_in_bundle(const Request& request) {
+  const bool is_extended = region::is_yielding(request) && request.deadline_ms > kLonePatienceMs;
+  return request.deadline_ms - (is_extended ? kLonePatienceMs : 0);
 }
 
 // Moves the script's source to the bundle's arguments, unless they already have it.
@@ -122,7 +133,8 @@ bool Bundle::fits_beside_others(const Asked& asked) const {
     return false;
   // A bundle has one report of effects, which belongs to its only transaction.
   if (transaction_ != nullptr && region::is_transaction(request.op) &&
-      (region::arg::ReportsEffects::of(request) || request.amount != transaction_->request.amount ||
+      (region::arg::ReportsEffects::of(request) ||
+       flags_in_bundle(request) != flags_in_bundle(transaction_->request) ||
        !std::ranges::equal(texts_of(request), texts_of(transaction_->request))))
     return false;
   return rights_of(asked) == rights_ && request.r == first.r && request.w == first.w &&
@@ -171,12 +183,12 @@ Asked Bundle::encode(bool shares_sources) const {
         region::declare_key(bundle, declared.key);
     if (!region::reads_key(request.op) && std::exchange(bundle.op, Op::transaction) != Op::transaction)
       bundle.key = request.key;
-    bundle.deadline_ms = std::max(bundle.deadline_ms, request.deadline_ms);
+    bundle.deadline_ms = std::max(bundle.deadline_ms, timeout_in_bundle(request));
     region::join(bundle.seen, request.seen);
   }
   if (transaction_ != nullptr) {
     std::ranges::copy(texts_of(transaction_->request), std::back_inserter(bundle.args));
-    bundle.amount = transaction_->request.amount;
+    bundle.amount = flags_in_bundle(transaction_->request);
   }
   region::arg::IsBundle::set(bundle, true);
   return {first.slot, first.number, std::move(bundle), region::kNodeItself};

@@ -12,8 +12,6 @@ namespace atolldb::resp {
 
 namespace {
 
-// This extends the timeout, because large commands on one key run one at a time and may each take seconds.
-constexpr uint32_t kLonePatienceMs = 30'000;
 constexpr size_t kOneRequestBytesMax = 1U << 20;
 
 bool is_large_zadd(const Command& command, const std::vector<BytesView>& words) {
@@ -45,7 +43,8 @@ bool stores_into_source(const Command& command, const std::vector<BytesView>& wo
 // (run_at_coordinator()).
 bool may_write_in_pipeline(const Command& command, const std::vector<BytesView>& words) {
   if (command.is_in("string")) return combines_keys(command) && words.size() <= kElementsAtOnce;
-  return command.has(Command::kPops | Command::kLooksFirst) || command.is_in("stream");
+  return command.has(Command::kPops | Command::kLooksFirst) || command.is_in("stream") ||
+         stores_from_sources(command);
 }
 
 }  // namespace
@@ -70,8 +69,8 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
   return is_lone ? Isolation::lone_command : Isolation::none;
 }
 
-// A command that stores a large combination has to restart as a lone command, so it does not join. An older
-// coordinator would let a joined command take the item that its bundle has pushed for a blocked client.
+// An older coordinator would let a joined command take the item that its bundle has pushed for a blocked
+// client.
 bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
                     const Node& node) {
   if (!node.stretched || command.routine == nullptr || session.tracking || !node.bundles_pops() ||

@@ -13,6 +13,9 @@
 
 namespace atolldb::resp {
 
+// This extends the timeout, because large commands on one key run one at a time and may each take seconds.
+inline constexpr uint32_t kLonePatienceMs = 30'000;
+
 enum class Isolation : uint8_t {
   none,         // The command begins as its ordinary coroutine.
   one_request,  // It runs at the coordinator of its group, as a part of its pipeline (dispatch/one_group.h).

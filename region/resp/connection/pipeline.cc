@@ -8,6 +8,7 @@
 #include "region/resp/connection/pipelined_exec.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/flushes.h"
+#include "region/resp/dispatch/one_group.h"
 #include "region/resp/transactions/execution.h"
 #include "region/services/slow/slow_log.h"
 
@@ -23,6 +24,11 @@ size_t coroutine_bytes(const std::vector<BytesView>& words, bool sends_portions)
   size_t bytes = sends_portions ? kOfRequest + words.size() * sizeof(Bytes) : words.size() * kOfRequest;
   for (const BytesView word : words) bytes += sizeof(Bytes) + 2 * word.size();
   return bytes;
+}
+
+bool may_store_much(const Command& command) {
+  return stores_from_sources(command) ||
+         (command.has(Command::kIsolated) && command.has(Command::kWrite) && !command.has(Command::kOneStep));
 }
 
 // Sending the session's timestamp for this region lets the coordinator notice that the region has lost the
@@ -266,11 +272,15 @@ void Pipeline::take_asked(uint32_t slot, std::vector<Asked>& asked) {
   const Command& command = all_commands()[slots_[slot - first_slot_].command];
   const bool is_ordered =
       !execution_ && !conversation.renewals && !looks_at_all_keys(command) && !split_.contains(slot);
+  // A store that has joined its pipeline keeps the patience of a lone command, unless it shares a bundle.
+  const bool is_patient = execution_
+                              ? execution_->lone_command() != nullptr
+                              : node_.stretched && session_.write_checks.empty() && may_store_much(command);
   std::vector<Conversation::Asked> all = run.next_requests();
   for (Conversation::Asked& one : all) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
     prepare(one.request);
-    if (execution_ && execution_->lone_command() != nullptr) make_patient(one.request, session_);
+    if (is_patient) make_patient(one.request, session_);
     conversation.has_read |= region::is_read(one.request.op);
     one.request.needs_quorum |= conversation.writes && conversation.has_read;
     if (conversation.writes || region::info_of(one.request.op).effect == region::OpEffect::write)

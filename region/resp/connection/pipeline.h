@@ -197,7 +197,7 @@ class Pipeline {
   Bytes last_error_;                 // This error follows the execution's reply.
   PostponedReads postponed_;
   RequestOrder order_;
-  // This maps the slot of each DEL that goes on key by key to the number of its refused request.
+  // This maps the slot of each command that goes on in portions to the number of its refused request.
   std::map<uint32_t, uint32_t> split_;
   ReadAhead read_ahead_{node_};
   FailedWrites failed_;

@@ -42,7 +42,7 @@ bool Pipeline::try_restart(Slot& slot) {
   return true;
 }
 
-// Delivers the responses of a DEL that goes on key by key, and returns false for all other responses.
+// Delivers the responses of a command that goes on in portions, and returns false for all other responses.
 // RequestOrder takes the refused request to be in flight until the command ends, so later commands wait.
 bool Pipeline::try_answer_split(uint32_t slot, uint32_t number, const Response& response,
                                 std::vector<Asked>& asked) {
@@ -50,11 +50,12 @@ bool Pipeline::try_answer_split(uint32_t slot, uint32_t number, const Response& 
     const uint32_t index = slot - first_slot_;
     return index < slots_.size() ? slots_[index].run.conversation() : nullptr;
   };
-  if (!split_.contains(slot)) {
+  const bool is_portion = split_.contains(slot);
+  if (!is_portion) {
     if (running() == nullptr || !splits_after(*running(), response) || order_.is_bundle(number)) return false;
     split_.emplace(slot, number);
   }
-  deliver(slot, 0, Response(response), asked);
+  deliver(slot, is_portion ? number : 0, Response(response), asked);
   if (running() == nullptr) answer(slot, split_.extract(slot).mapped(), Response(response), asked);
   return true;
 }

@@ -57,6 +57,13 @@ bool spans_one_group(const Command& command, std::span<const BytesView> words, u
          std::ranges::any_of(keys_of(command, words), [&](BytesView key) { return key != first->bytes(); });
 }
 
+bool stores_from_sources(const Command& command) {
+  return command.has(Command::kWrite) && may_name_several_keys(command) &&
+         !command.has(Command::kPops | Command::kMoves | Command::kBlocks) &&
+         (command.is_in("set") || command.is_in("sorted-set") || command.is_in("bitmap") ||
+          command.is_in("hyperloglog"));
+}
+
 namespace {
 GroupCall call_on_keys(const Conversation& c, const Node& node, const std::vector<BytesView>& words,
                        const std::vector<KeyView>& keys) {
@@ -93,7 +100,8 @@ bool splits_after(const Conversation& c, const Response& response) {
          (response.code == Errc::full && !may_name_several_keys(*find_command(c.words.front())));
 }
 
-// The delete of a single key has no size limit (rule 90), and neither has a removal in portions.
+// The delete of a single key has no size limit (rule 90), and neither has a removal in portions. A store
+// goes on as its ordinary coroutine, as it does when it is sent alone (Execution::next_attempt()).
 Routine run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
   Response response = co_await c.ask_replies(call);

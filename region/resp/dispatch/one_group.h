@@ -19,11 +19,14 @@ std::optional<KeyView> key_of_sole_group(const Command& command, std::span<const
 bool spans_one_group(const Command& command, std::span<const BytesView> words, uint8_t database,
                      const Placement& placement);
 
+// Returns whether the command is BITOP, PFMERGE, or stores a combination or range of sets or sorted sets.
+bool stores_from_sources(const Command& command);
+
 // Returns a call whose transaction consists of the conversation's command.
 GroupCall call_of_command(const Conversation& c, const Node& node);
 // Passes on the last reply of such a transaction, or its failure.
 void write_last_reply(Conversation& c, Response&& response);
-// Returns whether run_at_coordinator() goes on key by key after this response to its transaction.
+// Returns whether run_at_coordinator() goes on in several requests after this response to its transaction.
 bool splits_after(const Conversation& c, const Response& response);
 Routine run_at_coordinator(Conversation& c, const Node& node);
 // Runs the command with its session's write checks (rule 58), or refuses the command.
