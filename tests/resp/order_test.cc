@@ -66,6 +66,7 @@ TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their 
       {"ZREMRANGEBYSCORE a 0 1\nXTRIM b MAXLEN 1\nXGROUP DESTROY b g\nZCARD a\n", "a*|"},
       {"SUNIONSTORE a b c\nZINTERSTORE b 2 b c\nZRANGESTORE c b 0 1\nSMEMBERS a\n", "a*|"},
       {"BITOP OR a b c\nPFMERGE b c d\nGET a\n", "a*|"},
+      {"WATCH a\nWATCH b c\nWATCH a\nWATCH\nGET a\nWATCH d\nUNWATCH\nGET d\n", "a b c|a|d|d|"},
   }));
   CAPTURE(lines);
   OrderFixture f;

@@ -66,10 +66,12 @@ std::optional<Failure> why_not_with_messages(const Command& command, const Sessi
 // - After a change of quorum, requests take other paths and could overtake earlier requests.
 // - A blocking pop must not leave after its client has gone.
 // - An entry of several requests, such as SMOVE, must not wait halfway.
+// - A read must not overtake a WATCH, and the watched keys must stay until their tokens have arrived.
 bool Admission::follows_all(const Command* command, const std::vector<BytesView>& words,
                             const Pipeline& pipeline) const {
   const Session& session = pipeline.session();
   if (pipeline.replies().is_muted && is_always_answered(command, words, session)) return true;
+  if (pipeline.awaits_watch() && (command == nullptr || !watches_keys(*command))) return true;
   if (session.queued)
     return command != nullptr && command->control == Control::exec &&
            (!pipeline.exec_group() ||

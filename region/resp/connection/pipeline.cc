@@ -218,6 +218,10 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
   else
     slot.run.begin(command, call, RunsOn::port);
   if (!converse(std::move(slot), asked)) return;
+  if (node_.stretched && watches_keys(command) && !conversation.has_more_to_ask()) {
+    watch_slot_ = next_slot() - 1;
+    return;
+  }
   // Later commands must wait, or they would overtake the requests that this command has yet to send.
   if (!(command.has(Command::kOneStep) || joins) || conversation.has_more_to_ask() ||
       conversation.asks_again || escapes_order(command, words)) {
@@ -428,6 +432,7 @@ void Pipeline::finish_slots() {
     }
     slots_.pop_front();
     if (first_slot_ == exec_slot_) exec_group_.reset();
+    if (watch_slot_ == first_slot_) watch_slot_.reset();
     postponed_.forget(first_slot_++);
   }
   failed_.note_written(first_slot_, received_);

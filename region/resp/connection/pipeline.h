@@ -103,6 +103,7 @@ class Pipeline {
   uint32_t first_slot() const { return first_slot_; }
   uint64_t received() const { return received_; }
   const Command& latest_command() const { return all_commands()[slots_.back().command]; }
+  bool awaits_watch() const { return watch_slot_.has_value(); }
   const std::optional<Key>& exec_group() const { return exec_group_; }
   Conversation* barrier() const { return barrier_; }
   Redirects* redirects() const { return redirects_.get(); }
@@ -206,8 +207,9 @@ class Pipeline {
   // While this is set, all commands in flight belong to this group. The last EXEC has `exec_slot_`.
   std::optional<Key> exec_group_;
   uint32_t exec_slot_ = 0;
-  uint64_t received_ = 0;       // counts the bytes of all input
-  bool is_last_input_ = false;  // No input follows the command that begins.
+  std::optional<uint32_t> watch_slot_;  // Only further WATCH commands begin until this WATCH has ended.
+  uint64_t received_ = 0;               // counts the bytes of all input
+  bool is_last_input_ = false;          // No input follows the command that begins.
   HangUp hang_up_;
   bool is_interrupted_ = false;
   bool has_hung_up_ = false;  // The rest of the latest command's reply is dropped.
