@@ -171,14 +171,16 @@ class Applications(SharedClusterTest):
         self.assertEqual([(line, self.clients[1].read()) for line, _ in steps], list(steps))
 
     def test_large_stores_of_a_pipeline_commit_one_by_one(self):
-        client, observer = self.clients[1], self.clients[0]
+        client = self.clients[1]
         for first in range(0, 60_000, 10_000):
             client.call("SADD", "large", *range(first, first + 10_000))
-        client.raw(b"SET stage 1\r\nCOPY large large:1\r\nCOPY large large:2\r\nSET stage 2\r\n"
-                   b"SUNIONSTORE large:3 large:1 large:2\r\nSCARD large:3\r\n")
-        self.assertEqual(client.read(), "OK")
-        self.assertEqual(observer.call("GET", "stage"), b"1")
-        self.assertEqual([client.read() for _ in range(5)], [1, 1, "OK", 60_000, 60_000])
+        read_time = ("SET clock 1 EX 600", "PEXPIRETIME clock")  # A key's time stands still within one commit.
+        lines = (*read_time, "COPY large large:1", "COPY large large:2", *read_time,
+                 "SUNIONSTORE large:3 large:1 large:2", "SCARD large:3")
+        client.raw("".join(line + "\r\n" for line in lines).encode())
+        _, before, first, second, _, after, stored, count = [client.read() for _ in lines]
+        self.assertEqual((first, second, stored, count), (1, 1, 60_000, 60_000))
+        self.assertLess(before, after)
 
     def test_the_slow_log_allows_for_the_distance(self):
         client, name = self.clients[0], "slowlog-log-slower-than"
