@@ -50,6 +50,7 @@ class Library(NamedTuple):
     workers: dict[str, int]  # at each site
     blocks_once: bool = False  # The workers of a site share one blocked connection.
     warm_up_seconds: int = 2
+    seconds: int = 8
 
 
 def python_library(file: str, queue: str, workers: dict[str, int]) -> Library:
@@ -59,8 +60,10 @@ def python_library(file: str, queue: str, workers: dict[str, int]) -> Library:
 LIBRARIES = {
     "sidekiq": Library(["ruby", "sidekiq_jobs.rb"], ["sidekiq", "-r", "./sidekiq_jobs.rb", "-c", "{WORKERS}"],
                        "queue:default", {"idle": 30, "busy": 5}),
+    # A worker fetches jobs one by one until all its slots are full, and only then runs them. It begins again when the
+    # queue is empty, so its rate swings with a period of about ten seconds.
     "bullmq": Library(["node", "bullmq_jobs.mjs"], ["node", "bullmq_jobs.mjs", "work"], "bull:jobs:wait",
-                      {"idle": 30, "busy": 5}, blocks_once=True, warm_up_seconds=10),  # It starts jobs one by one.
+                      {"idle": 30, "busy": 5}, blocks_once=True, warm_up_seconds=10, seconds=60),
     "rq": python_library("rq_jobs.py", "rq:queue:default", {"idle": 12, "busy": 4}),
     "celery": python_library("celery_tasks.py", "celery", {"idle": 4, "busy": 1}),
 }
@@ -197,7 +200,8 @@ def compare(options: argparse.Namespace, atoll: Server, folder: str) -> bool:
         runs = [(name, kind) for name in dict.fromkeys(options.libraries) for kind in dict.fromkeys(options.workers)]
         for database, (name, kind) in enumerate(runs, 1):
             library = LIBRARIES[name]
-            results = [measure(server, database, library, library.workers[kind], folder, options.seconds or 8)
+            seconds = options.seconds or library.seconds
+            results = [measure(server, database, library, library.workers[kind], folder, seconds)
                        for server in (valkey, atoll)]
             for server, result in zip((valkey, atoll), results):
                 ratios = result.enqueued / results[0].enqueued, result.ran / results[0].ran
@@ -228,7 +232,8 @@ def main() -> int:
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
     parser.add_argument("--libraries", nargs="+", choices=list(LIBRARIES), default=list(LIBRARIES))
     parser.add_argument("--workers", nargs="+", choices=["idle", "busy"], default=["idle", "busy"])
-    parser.add_argument("--seconds", type=positive, help="the time of each measurement (default: 8, or 600 for --soak)")
+    parser.add_argument("--seconds", type=positive,
+                        help="the time of each measurement (default: 8, but 60 for BullMQ and 600 for --soak)")
     parser.add_argument("--soak", action="store_true", help="run only Sidekiq on Atoll, at a fixed rate")
     parser.add_argument("--rate", type=positive, default=100, help="the soak's jobs per second (default: 100)")
     parser.add_argument("--node-modules", metavar="DIR", help="a folder that has BullMQ, so that npm is not needed")
