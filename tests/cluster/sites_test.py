@@ -163,9 +163,24 @@ class Applications(SharedClusterTest):
                  ("XGROUP CREATE events group 0 MKSTREAM", "OK"), ("XGROUP CREATECONSUMER events group one", 1),
                  ("ZADD window 1 a 2 b", 2), ("ZREMRANGEBYSCORE window 0 1", 1), ("XADD events 1 a b", b"1-0"),
                  ("XTRIM events MAXLEN 0", 1), ("XGROUP DESTROY events group", 1), ("ZCARD window", 1),
+                 ("SADD some a b", 2), ("SUNIONSTORE all some none", 2), ("ZINTERSTORE window 2 window all", 1),
+                 ("ZSCORE window b", b"3"), ("BITOP OR bits one two", 1), ("GET bits", b"3"), ("PFADD seen a", 1),
+                 ("PFMERGE sum seen", "OK"), ("PFCOUNT sum", 1),
                  ("EXISTS from to three", 1))
         self.clients[1].socket.sendall("".join(line + "\r\n" for line, _ in steps).encode())
         self.assertEqual([(line, self.clients[1].read()) for line, _ in steps], list(steps))
+
+    def test_large_stores_of_a_pipeline_commit_one_by_one(self):
+        client = self.clients[1]
+        for first in range(0, 60_000, 10_000):
+            client.call("SADD", "large", *range(first, first + 10_000))
+        read_time = ("SET clock 1 EX 600", "PEXPIRETIME clock")  # A key's time stands still within one commit.
+        lines = (*read_time, "COPY large large:1", "COPY large large:2", *read_time,
+                 "SUNIONSTORE large:3 large:1 large:2", "SCARD large:3")
+        client.raw("".join(line + "\r\n" for line in lines).encode())
+        _, before, first, second, _, after, stored, count = [client.read() for _ in lines]
+        self.assertEqual((first, second, stored, count), (1, 1, 60_000, 60_000))
+        self.assertLess(before, after)
 
     def test_the_slow_log_allows_for_the_distance(self):
         client, name = self.clients[0], "slowlog-log-slower-than"

@@ -64,6 +64,9 @@ TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their 
       {"RENAME a b\nCOPY b c\nSORT c STORE d\nMSETNX e 1 f 1\nGET e\n", "a*|"},
       {"XGROUP CREATE a g 0\nXGROUP SETID a g 0\nXGROUP CREATECONSUMER a g c\nGET b\n", "a*|"},
       {"ZREMRANGEBYSCORE a 0 1\nXTRIM b MAXLEN 1\nXGROUP DESTROY b g\nZCARD a\n", "a*|"},
+      {"SUNIONSTORE a b c\nZINTERSTORE b 2 b c\nZRANGESTORE c b 0 1\nSMEMBERS a\n", "a*|"},
+      {"BITOP OR a b c\nPFMERGE b c d\nGET a\n", "a*|"},
+      {"WATCH a\nWATCH b c\nWATCH a\nWATCH\nGET a\nWATCH d\nUNWATCH\nGET d\n", "a b c|a|d|d|"},
   }));
   CAPTURE(lines);
   OrderFixture f;
@@ -77,6 +80,7 @@ TEST_CASE("order: a pipelined removal is too large for a transaction, it goes on
   const auto [line, op] = GENERATE(table<Bytes, Op>({{"ZREMRANGEBYRANK a 0 -1", Op::zremrange},
                                                      {"XTRIM a MAXLEN 0", Op::xtrim},
                                                      {"XGROUP DELCONSUMER a g c", Op::xgroup}}));
+  const Errc refusal = GENERATE(Errc::too_large, Errc::full);
   OrderFixture f;
   f.node.stretched = true;
   f.node.bundles_pops = [] { return true; };
@@ -84,13 +88,40 @@ TEST_CASE("order: a pipelined removal is too large for a transaction, it goes on
   for (const bool is_bundle : {true, false}) {
     REQUIRE(f.asked.size() == 1);
     CHECK(region::arg::IsBundle::of(f.asked.front().request) == is_bundle);
-    f.answer(f.next(), region::rejected(Errc::too_large, "large"));
+    f.answer(f.next(), region::rejected(refusal, "large"));
   }
   REQUIRE(f.asked.size() == 1);
   CHECK(f.asked.front().request.op == op);
   f.answer(f.next(), Response{.number = 7});
   CHECK(f.rounds() == "a|");
   CHECK(f.output() == "+OK\r\n:7\r\n:1\r\n");
+}
+
+TEST_CASE("order: a pipelined store leaves its bundle, it is as patient as a lone command", "[resp]") {
+  OrderFixture f;
+  f.node.stretched = true;
+  f.node.bundles_pops = [] { return true; };
+  f.send_lines("SELECT 1\n" + Bytes(GENERATE("SUNIONSTORE a b c", "COPY a b")) + "\nDEL a\n");
+  for (const bool is_alone : {false, true}) {
+    REQUIRE(f.asked.size() == 1);
+    CHECK(region::is_yielding(f.asked.front().request) == is_alone);
+    CHECK((f.asked.front().request.deadline_ms > 30'000) == is_alone);
+    f.answer(f.next(), region::rejected(Errc::too_large, "large"));
+  }
+}
+
+TEST_CASE("order: a pipelined store is too large for a transaction, later commands await its requests",
+          "[resp]") {
+  OrderFixture f;
+  f.node.stretched = true;
+  f.node.bundles_pops = [] { return true; };
+  f.send_lines("SELECT 1\nPFMERGE a b c\nDEL d\n");
+  for (int refusals = 0; refusals < 2; ++refusals)
+    f.answer(f.next(), region::rejected(Errc::too_large, "large"));
+  REQUIRE(f.asked.size() == 2);
+  for (const Connection::Asked& read : std::exchange(f.asked, {})) f.answer(read, Response{});
+  CHECK(f.rounds() == "a|d|");
+  CHECK(f.output() == "+OK\r\n+OK\r\n:1\r\n");
 }
 
 TEST_CASE("order: a stretched cluster has an older node, a pop does not join the bundle of a push",

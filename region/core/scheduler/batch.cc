@@ -30,6 +30,9 @@ constexpr size_t kBytesOfBatchedRow = 256, kReadsOfBatchedRow = 16;
 constexpr size_t kSharedUpdateBytesMax = 4U << 20;
 
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
+// Between sites, a bundle may hold commands on whole collections, which would share one timeout. This much
+// work takes about as long as the round trip that the bundle saves.
+constexpr uint64_t kCommandStepsOfBundleMax = 30'000'000;
 // A transaction stores a large result, and builds its update, in portions of this many rows.
 constexpr size_t kRowsOfPortion = 1'024;
 constexpr size_t kRemovedAtOnceMin = 64;  // This applies to transactions on nodes with tiny steps.
@@ -190,6 +193,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
   if (is_first) is_under_way_ ? draft_.stop_sharing() : draft_.expect_releases();
   if (!std::exchange(is_under_way_, true)) {
     commands_ = interpreter_.begin_transaction(seed_ = seed);
+    command_steps_ = 0;
     effects_ = arg::ReportsEffects::of(transaction) ? effect::kReported : 0;
     if (arg::HasChecks::of(transaction)) commands_ = begin_checked_write(std::move(commands_));
   }
@@ -230,8 +234,7 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (steps_left == 0) return Progress::paused;
     const size_t bytes_before = reply_bytes();
     const bool is_independent = commands_->is_independent();
-    if (arg::IsBundle::of(transaction) && !draft_.admit_in_bundle(**next, is_independent))
-      return {Errc::refused, "a blocked client has to pop between these commands; send them separately"};
+    if (arg::IsBundle::of(transaction)) draft_.begin_bundle_step();
     if (is_independent && !script_) draft_.begin_program();
     if (effects_ != 0 && !script_)
       draft_.report_to(is_independent || is_reply_record((*next)->key) ? nullptr : &effects_);
@@ -242,15 +245,18 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (may_return_destroyed(effects_) && arg::RefusesPops::of(transaction)) return refusal_of_pop();
     if (draft_.further_keys() >= limit_of(SizeLimit::draft_keys, kDraftKeysMax))
       return too_many_keys(transaction.key);
-    // The sender repeats a refused bundle in halves (rule 50), so the move can run between its commands.
-    if (arg::IsBundle::of(transaction) && draft_.has_overtaken_move())
-      return {Errc::refused, "a blocked move has to run between these commands; send them separately"};
+    // The sender repeats a refused bundle in halves (rule 50), so the client can pop between its commands.
+    if (arg::IsBundle::of(transaction) && draft_.has_overtaken_blocked())
+      return {Errc::refused, "a blocked client has to pop between these commands; send them separately"};
     // A removal has no size limit once it is alone.
     if (removal_ && arg::IsBundle::of(transaction)) return crdt::needs_portions();
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
     if (const Status fits = check_size(draft_.latest_key()); !fits) return fits.error();
     steps_ += kStepsOfRequest + commands_->take_steps() +
               (reply_bytes() - bytes_before) / ScriptBudget::kBytesInStep;
+    if (width_ > 1 && arg::IsBundle::of(transaction) && !is_independent) command_steps_ += steps_;
+    if (command_steps_ > kCommandStepsOfBundleMax)
+      return {Errc::too_large, "these commands take too long for one request; send them separately"};
     steps_left -= std::min(steps_left, std::exchange(steps_, 0));
   }
 }
