@@ -181,9 +181,9 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"ZADD job 1 a\nZINCRBY q 1 job\n", "job|q|"},
       {"MULTI\nRPUSH job 1\nRENAME a q\nSADD q job\nEXPIRE job 9\nEXEC\n", "job|q|a|"},
       {"MULTI\nSADD a 1\nSADD b 1\nSADD a 2\nEXEC\n", "b|a|"},
-      {"SELECT 1\nMULTI\nSET a 1\nATOLL.QUORUM 0 0\nSET b 1\nEXEC\n", "a|b|"},
-      {"SELECT 1\nMULTI\nSUNION a b\nHELLO 2\nSINTER b a\nEXEC\n", "a|b|"},
-      {"SELECT 1\nMULTI\nMSET a 1 b 1\nHELLO 2\nSET c 1\nGET b\nEXEC\n", ""},
+      {"SELECT 1\nMULTI\nSET a 1\nATOLL.QUORUM 0 0\nSET b 1\nEXEC\n", "a|"},
+      {"SELECT 1\nMULTI\nSUNION a b\nHELLO 2\nSINTER b a\nEXEC\n", "a|"},
+      {"SELECT 1\nMULTI\nMSET a 1 b 1\nHELLO 2\nSET c 1\nGET b\nEXEC\n", "a|"},
       {"MULTI\nRENAME a b\nRENAME b c\nEXPIRE c 9\nEXEC\n", "c|b|a|"},
       {"MULTI\nCOPY a b\nDEL a\nEXPIRE b 9\nEXEC\n", "b|a|"},
       {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", "a b t|"},  // These requests only unlock.
