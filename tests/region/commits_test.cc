@@ -233,6 +233,51 @@ TEST_CASE("commits: a context is read after a command on several groups, the tra
       world.exec(world.client, {{"MSETNX", "a", "1", "b", "2"}, {"ATOLL.CONTEXT", "a"}, {"INCR", "a"}}),
       Catch::StartsWith("*3\r\n:1\r\n$") && Catch::EndsWith("\r\n:2\r\n"));
   CHECK(world.client.splits == "atoll.context");
+  CHECK_THAT(world.exec(world.client, {{"SET", "a", "1"}, {"ATOLL.CONTEXT", "a"}, {"RENAME", "b", "c"}}),
+             Catch::StartsWith("*3\r\n+OK\r\n$") && Catch::EndsWith("\r\n+OK\r\n"));
+}
+
+TEST_CASE("commits: a job follows a flush, the flush spares what a worker makes of the job", "[region]") {
+  CommitWorld world;
+  const Words before = GENERATE(Words{"PING"}, Words{"SELECT", "0"}, Words{"SET", "x", "v"});
+  if (GENERATE(false, true)) world.ask(world.client, {"WATCH", "first"});
+  world.rival.send({"BLMOVE", "jobs", "taken", "LEFT", "LEFT", "0"});
+  world.client.on_request = [&](const Request&) {
+    world.run_until([&] { return world.rival.pump(); }, Duration::millis(100));
+  };
+  CHECK_THAT(world.exec(world.client, {before, {"FLUSHDB"}, {"RPUSH", "jobs", "1"}}),
+             Catch::EndsWith("+OK\r\n:1\r\n"));
+  CHECK(world.reply(world.rival) == "$1\r\n1\r\n");
+  CHECK(world.ask(world.rival, {"KEYS", "*"}) == "*1\r\n$5\r\ntaken\r\n");
+}
+
+TEST_CASE("commits: a watched key changes, EXEC returns null only if it has flushed nothing", "[region]") {
+  CommitWorld world;
+  const bool is_during_flush = GENERATE(false, true);
+  const Bytes written = GENERATE("watched", "other");
+  world.ask(world.client, {"WATCH", "watched"});
+  bool has_changed = false;
+  world.client.on_request = [&](const Request& request) {
+    if ((!is_during_flush || request.op == region::Op::keys) && !std::exchange(has_changed, true))
+      world.set(world.coordinator, "watched", "v");
+  };
+  CHECK_THAT(world.exec(world.client, {{"FLUSHDB"}, {"SET", written, "new"}}),
+             Catch::Contains(is_during_flush ? "\r\n-BUSY a watched key has changed" : kNullReply));
+  CHECK(world.ask(world.rival, {"GET", "watched"}) == "$1\r\nv\r\n");
+  CHECK(world.ask(world.rival, {"DBSIZE"}) == (is_during_flush ? ":1\r\n" : ":2\r\n"));
+}
+
+TEST_CASE("commits: a token follows a write, its mode applies and a refusal drops it", "[region]") {
+  CommitWorld world;
+  world.client.node().open_token = [](BytesView) { return Result<region::Seen>(region::Seen{{kEu, 1}}); };
+  world.client.on_request = [](const Request& request) {
+    CHECK(request.on_behind == region::OnBehind::stale);
+  };
+  CHECK_THAT(world.exec(world.client, {{"SET", "a", "v"},
+                                       {"ATOLL.TOKEN", region::token_text("token"), "STALE"},
+                                       {"SETRANGE", "b", "600000000", "x"}}),
+             Catch::StartsWith("-EXECABORT"));
+  CHECK_FALSE(world.client.session().continued);
 }
 
 TEST_CASE("commits: many moves between two sets share their requests, and each member moves once",

@@ -403,7 +403,10 @@ TEST_CASE("transactions: a command on all keys stands between a key's commands, 
   world.ask(client, {"SET", "a", "old"});
   size_t requests = 0;
   client.on_request = [&requests](const region::Request& request) {
-    requests += request.key == KeyView("a") && !region::is_uncommitted(request) ? 1 : 0;
+    requests +=
+        request.key == KeyView("a") && !region::is_uncommitted(request) && request.op != region::Op::settle
+            ? 1
+            : 0;
   };
   CHECK(world.exec(client, commands) == "*" + std::to_string(commands.size()) + "\r\n" + reply);
   CHECK(requests == 1);

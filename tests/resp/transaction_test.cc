@@ -330,7 +330,7 @@ TEST_CASE("RESP transaction: a command would split a key's commands, nothing is 
   using Commands = std::vector<std::vector<Bytes>>;
   const auto [between, name] = GENERATE(table<Commands, Bytes>({
       {{{"ATOLL.CONFLICTS"}}, "atoll.conflicts"},
-      {{{"EVAL", "return 1", "1", "a"}, {"SCRIPT", "FLUSH"}, {"EVALSHA", Bytes(40, '0'), "1", "a"}},
+      {{{"EVALSHA", Bytes(40, '0'), "1", "a"}, {"SCRIPT", "FLUSH"}, {"EVAL", "return 1", "1", "a"}},
        "script"},
   }));
   Commands commands{{"SET", "first", "1"}, {"GET", "a"}};

@@ -123,7 +123,8 @@ std::vector<Step> steps_for_siblings(const TransactionPlan& plan, const Step& st
   if (std::ranges::any_of(step.combining, chooses_protocol)) return {};
   Step combined = step, rest{.kind = Step::Kind::groups, .settings = step.settings};
   for (GroupCommands& group : combined.groups) {
-    const auto later = std::ranges::upper_bound(group.pieces, step.combining.back(), {}, &Piece::command);
+    auto later = group.pieces.end();
+    while (later != group.pieces.begin() && std::prev(later)->combined_keys == 0) --later;
     if (later != group.pieces.end()) rest.groups.emplace_back(group).pieces.assign(later, group.pieces.end());
     for (const Piece& piece : std::span(later, group.pieces.end()))
       if (const Command* command = plan.commands()[piece.command].command; is_atolls_own(*command))

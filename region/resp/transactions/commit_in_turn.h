@@ -15,8 +15,8 @@ namespace atolldb::resp {
 Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step& step, LockedGroups& locked);
 // Returns a step for each group, which needs no lock. Requires: the step neither combines nor watches keys.
 std::vector<Step> steps_in_turn(const TransactionPlan& plan, const Step& step);
-// Splits a step whose commands on siblings need several updates. The commands up to the last one that
-// combines keys still commit together. Returns no steps if the step cannot be split.
+// Splits a step whose commands on siblings need several updates. Each group's commands up to its last one
+// that combines keys still commit together. Returns no steps if the step cannot be split.
 std::vector<Step> steps_for_siblings(const TransactionPlan& plan, const Step& step);
 
 }  // namespace atolldb::resp

@@ -30,8 +30,8 @@ struct Consistency {
   }
 };
 
-// Runs the commands that set the consistency on a scratch session. The real session keeps their tokens, which
-// can only make its reads newer.
+// Runs the commands that set the consistency on a scratch session, and gives their tokens to the real
+// session.
 Consistency anticipate_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
                                 const Step& step) {
   Session scratch;
@@ -52,7 +52,9 @@ Consistency anticipate_settings(Conversation& c, const Node& node, const Transac
     const QueuedCommand& queued = plan.commands()[index];
     const std::vector<BytesView> words = queued.views();
     Call call{Words<BytesView>(words), scratch, node, c.random, Writer(dropped, scratch.protocol, uncounted)};
+    const bool had_token = scratch.continued;
     queued.command->run(call);
+    if (!had_token) strictest.on_behind = scratch.on_behind;
     if (index < first) strictest = Consistency(scratch);
     strictest.raise_to(Consistency(scratch), node);
   }
@@ -64,16 +66,31 @@ Consistency anticipate_settings(Conversation& c, const Node& node, const Transac
 
 std::optional<Protocol> protocol_chosen_by(const QueuedCommand& queued) {
   if (queued.command->control != Control::hello || queued.words.size() < 2) return std::nullopt;
+  for (size_t at = 2; at < queued.words.size();) {
+    const bool authenticates = equals(queued.words[at], "auth");
+    if (!authenticates && !equals(queued.words[at], "setname")) return std::nullopt;
+    at += authenticates ? 3 : 2;
+    if (at > queued.words.size()) return std::nullopt;
+  }
   if (queued.words[1] == "2") return Protocol::resp2;
   return queued.words[1] == "3" ? std::optional(Protocol::resp3) : std::nullopt;
 }
 
 Routine with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
                                 const Step& step, Routine commit) {
-  const Consistency before(*c.session);
-  anticipate_settings(c, node, plan, step).apply_to(*c.session);
+  Session& session = *c.session;
+  const Consistency before(session);
+  region::Seen seen = session.seen;
+  const bool continued = session.continued, has_lost_history = session.has_lost_history;
+  anticipate_settings(c, node, plan, step).apply_to(session);
   while (commit.proceed()) co_await std::suspend_always();
-  before.apply_to(*c.session);
+  before.apply_to(session);
+  // The session keeps only the timestamp of the commit itself.
+  for (const region::SeenIn& own : session.seen)
+    if (own.region == node.region_id) region::join(seen, own);
+  session.seen = std::move(seen);
+  session.continued = continued;
+  session.has_lost_history = has_lost_history;
 }
 
 }  // namespace atolldb::resp

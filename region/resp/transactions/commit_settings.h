@@ -11,7 +11,7 @@
 
 namespace atolldb::resp {
 
-// Returns the protocol that the command chooses, if it is a HELLO with a valid version.
+// Returns the protocol that the command chooses, if it is a well-formed HELLO.
 std::optional<Protocol> protocol_chosen_by(const QueuedCommand& queued);
 // Returns whether the command may change the quorums or the session token of later commands.
 inline bool sets_consistency(const Command& command) {

@@ -10,6 +10,7 @@
 #include "region/resp/transactions/commit_in_turn.h"
 #include "region/resp/transactions/commit_settings.h"
 #include "region/resp/transactions/failed_writes.h"
+#include "region/resp/transactions/left_out.h"
 
 namespace atolldb::resp {
 
@@ -21,6 +22,8 @@ constexpr const char* kNoRoomForReplies =
 constexpr const char* kNeedsOneUpdate =
     "a command on siblings cannot share one update with the key's other writes, which WATCH and commands on "
     "several groups require; send it outside the transaction";
+constexpr const char* kChangedDuringFlush =
+    "a watched key has changed while the transaction was flushing; its commands on keys have had no effect";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
 // A failover, a sync or the expiry of a key costs a commit across groups one of these attempts.
@@ -77,9 +80,11 @@ void Execution::plan_steps() {
   if (!planned) stop(Failure(planned.error()));
   for (; planned && !planned->empty(); planned->pop_front()) {
     Step& step = planned->front();
-    if (step.kind == Step::Kind::groups && !plan_.placement().by_slots && !node_.keeps_drafts_open()) {
+    if ((step.kind == Step::Kind::groups || step.kind == Step::Kind::trial) && !plan_.placement().by_slots &&
+        !node_.keeps_drafts_open()) {
       if (!step.combining.empty() || step.checks_watches) stop({ErrorCode::not_offered, kOlderCoordinator});
-      std::ranges::move(steps_in_turn(plan_, step), std::back_inserter(steps_));
+      if (step.kind == Step::Kind::groups)
+        std::ranges::move(steps_in_turn(plan_, step), std::back_inserter(steps_));
       continue;
     }
     if (!step.left_out.empty()) replies_.expect_left_out(step.command, step.left_out);
@@ -164,6 +169,7 @@ const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
 
 Routine Execution::routine(Conversation& conversation) {
   conversation.names_databases = true;
+  if (running_.kind == Step::Kind::trial) return run_trial(conversation);
   if (running_.kind == Step::Kind::probe) return probe_scripts(conversation);
   if (running_.kind == Step::Kind::fetch) return fetch_replies(conversation);
   if (running_.kind == Step::Kind::publish) return publish_messages(conversation);
@@ -176,8 +182,8 @@ Routine Execution::routine(Conversation& conversation) {
 void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& check) {
   if (running_.kind == Step::Kind::command) {
     const QueuedCommand& queued = transaction_->commands()[running_.command];
-    const bool changes =
-        may_change_something(*queued.command) && (watched_.tokens.empty() || has_checked_watches_);
+    const bool changes = may_change_something(*queued.command) &&
+                         (watched_.tokens.empty() || has_checked_watches_ || flushes_keys(queued));
     if (is_config_set(queued) && reply.outcome().code != ErrorCode::none)
       stop(Failure(reply));
     else
@@ -221,6 +227,7 @@ Failure Execution::error_of_skipped() const {
 void Execution::skip_steps() {
   const auto reply = std::make_shared<const Bytes>(error_of_skipped().reply().joined());
   for (const Step& step : std::exchange(steps_, {})) {
+    if (step.kind == Step::Kind::trial) continue;
     if (step.groups.empty()) replies_.set({step.command}, reply);
     for (const GroupCommands& group : step.groups)
       for (const Piece& piece : group.pieces) replies_.set(piece, reply);
@@ -312,7 +319,8 @@ Routine Execution::run_group(Conversation& c) {
   } else if (response.outcome != region::Outcome::done) {
     fail_group(replies, Failure(response));
   } else if (!response.found && running_.checks_watches) {
-    watch_failed_ = true;
+    watch_failed_ = !has_changed_;
+    if (has_changed_) fail_group(replies, {ErrorCode::busy, kChangedDuringFlush});
   } else if (!group.pieces.empty()) {
     take_replies(std::move(replies), std::move(response));
   }
@@ -371,7 +379,7 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
       co_await std::suspend_always();
     if (!locked->has_failed() && may_commit != nullptr && !may_commit(*locked))
       locked->failure = region::rejected(Errc::too_large, kNoRoomForReplies);
-    if (!locked->has_failed())
+    if (!locked->has_failed() && running_.kind != Step::Kind::trial)
       for (Routine commit = locked->has_two_phases() ? commit_in_two_phases(c, *locked)
                                                      : commit_in_turn(c, plan_, running_, *locked);
            commit.proceed();)
@@ -382,9 +390,18 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
   c.renewals = nullptr;
 }
 
+// Commands on siblings that need several updates are no refusal, because the commit will split them.
+Routine Execution::run_trial(Conversation& c) {
+  std::optional<LockedGroups> locked;
+  for (Routine trial = commit_groups(c, locked, false); trial.proceed();) co_await std::suspend_always();
+  watch_failed_ = locked->has_failed_watch;
+  if (locked->failure && locked->failure->code != Errc::refused) stop(Failure(*locked->failure));
+}
+
 void Execution::end_groups(LockedGroups& locked) {
-  watch_failed_ = locked.has_failed_watch;
+  watch_failed_ = locked.has_failed_watch && !has_changed_;
   if (watch_failed_) return;
+  if (locked.has_failed_watch) locked.failure = region::rejected(Errc::busy, kChangedDuringFlush);
   std::optional<Failure> error;
   const auto is_on_siblings = [](const QueuedCommand& queued) { return is_atolls_own(*queued.command); };
   if (locked.failure && locked.failure->code == Errc::refused && locked.failed_group == nullptr &&

@@ -94,6 +94,7 @@ class Execution {
 
   Routine run_group(Conversation& c);
   Routine run_groups(Conversation& c);
+  Routine run_trial(Conversation& c);
   Routine commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
                         bool (*may_commit)(const LockedGroups&) = nullptr);
   Routine lead_commit(Conversation& c, const SharedCommits::Member& leader);

@@ -38,6 +38,8 @@ bool may_compute_keys(const QueuedCommand& queued) {
                      [](const Bytes& word) { return word.find('*') != Bytes::npos; });
 }
 
+bool is_walk(const QueuedCommand& queued) { return lists_keys(*queued.command) || flushes_keys(queued); }
+
 // Returns whether commands on keys must not be moved past this command without keys.
 bool is_barrier(const Command& command) {
   return looks_at_all_keys(command) && writes_keys(command) &&
@@ -64,11 +66,11 @@ class Planner {
     for (uint32_t index = 0; index < commands_.size(); ++index) {
       const Command& command = *commands_[index].command;
       selects_ = selects_ || command.control == Control::select;
-      computes_keys_ = computes_keys_ || may_compute_keys(commands_[index]);
+      if (writes_keys(command) && !command.keys.empty()) last_write_ = index;
       if (!command.has(Command::kScript)) continue;
       first_script_ = std::min(first_script_, index);
       last_script_ = index;
-      if (command.has(Command::kByDigest)) last_digest_ = index;
+      if (command.has(Command::kByDigest)) first_digest_ = std::min(first_digest_, index);
     }
     for (uint32_t index = 0; index < commands_.size(); ++index)
       if (!commands_[index].command->has(Command::kPublishes)) add(index);
@@ -122,23 +124,52 @@ class Planner {
     // A refused CONFIG SET has to keep the commit from happening, and loading a script early does no harm.
     const bool serves_scripts = manages_scripts(*queued.command) && index < last_script_;
     const bool loads = serves_scripts && queued.command->has(Command::kConfigures, queued.views());
-    const bool must_precede =
-        step.is_barrier || is_config_set(queued) || (serves_scripts && !loads && index < first_script_);
-    if (serves_scripts && !must_precede && index < last_digest_ && equals(queued.words[1], "flush"))
+    const bool forgets = serves_scripts && equals(queued.words[1], "flush");
+    const bool must_precede = step.is_barrier || is_config_set(queued) || forgets ||
+                              (serves_scripts && !loads && index < first_script_);
+    if (forgets && index > first_digest_)
       refusal_ = {ErrorCode::not_offered,
-                  "found 'script' between two scripts, which have to commit together; move SCRIPT FLUSH "
-                  "before or behind all scripts"};
+                  "found 'script' between EVALSHA and another script, which have to commit together; move "
+                  "SCRIPT FLUSH before or behind all scripts"};
     if (must_precede && has_watches_left_ && !std::exchange(checks_watches_early_, true))
       check_watches_early();
-    if (step.is_barrier) std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_));
-    (must_precede || loads || may_precede(queued) ? steps_ : following_).push_back(std::move(step));
+    const bool is_leading = !has_watches_left_ && commit_.groups.empty();
+    const bool flushes_first = index < last_write_ && flushes_keys(queued);
+    if (step.is_barrier || (flushes_first && is_leading))
+      std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_));
+    else if (flushes_first)
+      put_flush_first(index);
+    // A refused commit must not leave the connection in another database.
+    const bool may_precede = is_leading && following_.empty() && queued.command->control != Control::select;
+    (must_precede || loads || may_precede ? steps_ : following_).push_back(std::move(step));
   }
 
-  // A refused commit must neither leave the connection in another database, nor follow a flush. A flush
-  // behind the commit would delete the keys that a script has computed, however.
-  bool may_precede(const QueuedCommand& queued) const {
-    return !has_watches_left_ && commit_.groups.empty() && following_.empty() &&
-           queued.command->control != Control::select && (computes_keys_ || !flushes_keys(queued));
+  // A flush behind the commit would delete what other clients write in response to the commit. The flush
+  // stays there only if an earlier script may have computed keys, which the commit could not delete in its
+  // place.
+  void put_flush_first(uint32_t index) {
+    if (computes_keys_) return;
+    if (std::exchange(early_walks_end_, index + 1) != 0) return;
+    add_watched_groups();
+    Step& trial = steps_.emplace_back(commit_);
+    trial.kind = Step::Kind::trial;
+    trial.checks_watches = has_watches_left_;
+    sort_by_name(trial.groups);
+  }
+
+  bool is_early(const Step& step) const {
+    const QueuedCommand& queued = commands_[step.command];
+    return step.command < early_walks_end_ && (is_walk(queued) || queued.command->control == Control::select);
+  }
+
+  void add_watched_groups() {
+    if (has_watches_left_)
+      for (const auto& [name, keys] : plan_.watched_groups()) group_of(keys.front());
+  }
+
+  void sort_by_name(std::vector<GroupCommands>& groups) const {
+    std::ranges::sort(groups, KeyLess(),
+                      [this](const GroupCommands& one) { return plan_.group_of(one.key); });
   }
 
   // Finds the commands behind the commit that change how some of its commands run.
@@ -184,22 +215,23 @@ class Planner {
     group.writes = group.writes || writes;
     latest_keys_.at(key.database()) = key.bytes();
     last_on_keys_ = piece.command;
+    computes_keys_ =
+        computes_keys_ || (may_compute_keys(commands_[piece.command]) && plan_.placement().by_slots &&
+                           !plan_.placement().is_whole(key.database()));
     is_plain_ = false;
   }
 
   // This function chooses between the ways to run commands on keys. A single command on one key needs no
   // transaction, because the plain command is atomic, and costs less. It would use the connection's database.
   void end_commit() {
+    add_watched_groups();
     commit_.checks_watches = std::exchange(has_watches_left_, false);
-    if (commit_.checks_watches)
-      for (const auto& [name, keys] : plan_.watched_groups()) group_of(keys.front());
     std::vector<GroupCommands>& groups = commit_.groups;
     for (GroupCommands& group : groups) pass_walks(group);
     note_settings();
     if (groups.size() > 1 || !commit_.combining.empty()) {
       commit_.kind = Step::Kind::groups;
-      std::ranges::sort(groups, KeyLess(),
-                        [this](const GroupCommands& one) { return plan_.group_of(one.key); });
+      sort_by_name(groups);
     } else if (!groups.empty() && is_plain_ && groups.front().pieces.size() == 1 && !commit_.checks_watches &&
                !selects_ && commit_.settings.empty()) {
       commit_.command = groups.front().pieces.front().command;
@@ -207,8 +239,12 @@ class Planner {
       commit_.kind = Step::Kind::group;
     }
     commit_.split_by = barrier_;
+    const auto late = std::stable_partition(following_.begin(), following_.end(),
+                                            [this](const Step& step) { return is_early(step); });
+    std::move(following_.begin(), late, std::back_inserter(steps_));
     if (!groups.empty()) steps_.push_back(std::move(commit_));
-    std::ranges::move(following_, std::back_inserter(steps_));
+    std::move(late, following_.end(), std::back_inserter(steps_));
+    early_walks_end_ = 0;
     commit_ = {};
     following_.clear();
     places_.clear();
@@ -247,29 +283,31 @@ class Planner {
 
   // -- Commands on all keys
 
-  // Returns the steps behind the commit that list or flush all keys.
+  // Returns the steps of `following_` that list or flush all keys.
   const std::vector<Step*>& walks() {
     if (walks_) return *walks_;
     walks_.emplace();
     for (Step& step : following_)
-      if (const QueuedCommand& queued = commands_[step.command];
-          lists_keys(*queued.command) || flushes_keys(queued))
-        walks_->push_back(&step);
+      if (is_walk(commands_[step.command])) walks_->push_back(&step);
     return *walks_;
   }
 
-  // The walks run after the commit. The group therefore deletes its own keys for each flush before its last
-  // command, and answers for its keys in each listing before its last write.
+  // Most walks run after the commit. The group therefore deletes its own keys for each flush before its last
+  // command, and answers for its keys in each listing before its last write. Of the walks that run before the
+  // commit, it takes over those behind its first command or its watch.
   void pass_walks(GroupCommands& group) {
-    if (following_.empty() || group.pieces.empty()) return;
+    if (following_.empty()) return;
     const size_t commands = group.pieces.size();
-    const uint32_t last = group.pieces.back().command;
+    const bool is_watched = commit_.checks_watches && !plan_.watched_in_group_of(group.key).empty();
+    const uint32_t first = is_watched ? 0 : group.pieces.front().command;
+    const uint32_t last = commands == 0 ? 0 : group.pieces.back().command;
     uint32_t last_write = 0;
     for (const Piece& piece : group.pieces)
       if (writes_keys(*commands_[piece.command].command)) last_write = piece.command;
     for (const bool flushes : {true, false})
       for (Step* walk : walks()) {
-        if (walk->command >= (flushes ? last : last_write) || refusal_) break;
+        if (walk->command >= std::max(early_walks_end_, flushes ? last : last_write) || refusal_) break;
+        if (walk->command < std::min(early_walks_end_, first)) continue;
         if (lists_keys(*commands_[walk->command].command) == flushes) continue;
         if (!leave_out(group, *walk, group.pieces.size() > commands) || !flushes) continue;
         group.writes = true;
@@ -286,6 +324,8 @@ class Planner {
       for (uint32_t index = 0; index < commands_.size(); ++index)
         for (const KeyView one : plan_.keys_of(index)) named_[plan_.group_of(one)].insert(one);
     std::set<KeyView, KeyLess>& keys = named_[plan_.group_of(key)];
+    if (early_walks_end_ != 0)
+      for (const KeyView watched : plan_.watched_in_group_of(key)) keys.insert(watched);
     if (plan_.placement().is_whole(key.database())) keys = {plan_.group_of(key)};
     return keys;
   }
@@ -323,15 +363,17 @@ class Planner {
 
   const TransactionPlan& plan_;
   const std::vector<QueuedCommand>& commands_;
-  // These are the indexes of the first and last script, the last EVALSHA, and the latest command on keys.
-  uint32_t first_script_ = UINT32_MAX, last_script_ = 0, last_digest_ = 0, last_on_keys_ = 0;
+  // These are the indexes of the first script and EVALSHA, and of the last script and write on keys.
+  uint32_t first_script_ = UINT32_MAX, first_digest_ = UINT32_MAX, last_script_ = 0, last_write_ = 0;
+  uint32_t last_on_keys_ = 0;  // This is the latest command on keys so far.
   bool computes_keys_ = false, selects_ = false, checks_watches_early_ = false;
   bool has_watches_left_;  // The next commit checks the watched keys.
   std::deque<Step> steps_;
   // These describe the commands since the last barrier that has ended a commit.
   const Command* barrier_ = nullptr;
   Step commit_;
-  std::deque<Step> following_;  // These steps run after the commit.
+  std::deque<Step> following_;  // These steps run after the commit, unless is_early().
+  uint32_t early_walks_end_ = 0;
   std::optional<std::vector<Step*>> walks_;
   bool is_plain_ = false;  // The commit has one command, which makes one request.
   // A script that uses no key joins its database's latest group, or else the group of the empty key.

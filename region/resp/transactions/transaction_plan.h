@@ -6,8 +6,10 @@
 // - DEL, EXISTS, MGET, MSET and their synonyms are split by key if they name several groups.
 // - Other commands on several groups *combine* keys. They run on this node, and use the groups' drafts.
 // - A command without keys is a step of its own, which follows the commit. It runs before the commit if no
-//   key is watched, and if it precedes SELECT, flushes, and all commands on keys.
-// - A command on all keys leaves to the commit those keys that later commands use (left_out.h).
+//   key is watched, and if it precedes SELECT and all commands on keys.
+// - A flush also runs before the commit if writes follow it, because other clients may act on those writes.
+// - A command on all keys leaves to the commit those keys that it would meet too early or too late
+// (left_out.h).
 // - The commit anticipates the commands that change the connection (commit_settings.h).
 // - ATOLL.CONFLICTS can write a key that it does not name. It is a *barrier*, which separates two commits.
 //   EXEC is refused if the commands on one key would span a barrier.
@@ -53,6 +55,7 @@ struct Step {
     command,  // runs one whole command, as if its client had just sent it
     group,    // runs the commands of one group as one update
     groups,   // runs the commands of several groups with one commit
+    trial,    // runs the commands before a flush, and drops their writes, to learn if they are refused
     probe,    // finds the groups of scripts, before the other steps are planned (script_call.h)
     fetch,    // fetches more replies of a group that has ended; added only during execution
     publish,  // publishes the transaction's messages; added only during execution
