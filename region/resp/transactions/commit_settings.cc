@@ -5,8 +5,7 @@
 
 namespace atolldb::resp {
 
-namespace {
-
+// A coroutine keeps this type in its frame, so GCC warns if the type lies in an unnamed namespace.
 struct Consistency {
   uint8_t r, w;
   region::OnBehind on_behind;
@@ -29,6 +28,8 @@ struct Consistency {
     if (other.on_behind != region::OnBehind::stale) on_behind = other.on_behind;
   }
 };
+
+namespace {
 
 // Runs the commands that set the consistency on a scratch session, and gives their tokens to the real
 // session.
