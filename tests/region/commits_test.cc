@@ -239,7 +239,8 @@ TEST_CASE("commits: a context is read after a command on several groups, the tra
 
 TEST_CASE("commits: a job follows a flush, the flush spares what a worker makes of the job", "[region]") {
   CommitWorld world;
-  const Words before = GENERATE(Words{"PING"}, Words{"SELECT", "0"}, Words{"SET", "x", "v"});
+  const Words before = GENERATE(Words{"PING"}, Words{"SELECT", "0"}, Words{"SET", "x", "v"},
+                                Words{"EVAL", "return 1", "1", "x"});
   if (GENERATE(false, true)) world.ask(world.client, {"WATCH", "first"});
   world.rival.send({"BLMOVE", "jobs", "taken", "LEFT", "LEFT", "0"});
   world.client.on_request = [&](const Request&) {
@@ -249,6 +250,25 @@ TEST_CASE("commits: a job follows a flush, the flush spares what a worker makes 
              Catch::EndsWith("+OK\r\n:1\r\n"));
   CHECK(world.reply(world.rival) == "$1\r\n1\r\n");
   CHECK(world.ask(world.rival, {"KEYS", "*"}) == "*1\r\n$5\r\ntaken\r\n");
+}
+
+TEST_CASE("commits: a script computes a key, it may follow a flush but not precede it", "[region]") {
+  CommitWorld world;
+  const Words script{"EVAL", "return redis.call('incr', KEYS[1] .. 'c')", "1", "{g}k"};
+  CHECK_THAT(world.exec(world.client, {script, {"FLUSHDB"}, {"SET", "a", "v"}}),
+             Catch::StartsWith("-EXECABORT nothing was done: NOPERM"));
+  CHECK(world.ask(world.client, {"INCR", "{g}kc"}) == ":1\r\n");
+  world.ask(world.client, {"WATCH", "{g}k"});
+  CHECK(world.exec(world.client, {{"FLUSHDB"}, script}) == "*2\r\n+OK\r\n:1\r\n");
+}
+
+TEST_CASE("commits: a write behind a flush is refused, the connection returns to its database", "[region]") {
+  CommitWorld world;
+  CHECK_THAT(
+      world.exec(world.client,
+                 {{"SELECT", "1"}, {"FLUSHALL"}, {"SELECT", "0"}, {"SETRANGE", "b", "600000000", "x"}}),
+      Catch::Contains("-TOOLARGE"));
+  CHECK(world.client.session().database == 0);
 }
 
 TEST_CASE("commits: a watched key changes, EXEC returns null only if it has flushed nothing", "[region]") {

@@ -234,4 +234,14 @@ TEST_CASE("limits: a flush follows or precedes a refused command, only the forme
   CHECK(world.run("FLUSHDB; SPOP set 3; DEL text; SADD set x") == "*4\r\n+OK\r\n*0\r\n:0\r\n:1\r\n");
 }
 
+TEST_CASE("limits: FLUSHALL precedes a write to a large whole database, all or nothing is flushed",
+          "[region]") {
+  FilledWorld world(1);
+  const LoweredLimit lowered(SizeLimit::draft_keys, 3);
+  CHECK_THAT(world.run("GET text; FLUSHALL; SET new v"), Catch::StartsWith(kDiscarded));
+  world.ask(world.client, {"WATCH", "text"});
+  CHECK(world.run("FLUSHALL; SET new v") == "*2\r\n+OK\r\n+OK\r\n");
+  CHECK(world.ask(world.client, {"DBSIZE"}) == ":1\r\n");
+}
+
 }  // namespace atolldb::testing::limit_tests

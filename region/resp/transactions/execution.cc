@@ -184,6 +184,7 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
     const QueuedCommand& queued = transaction_->commands()[running_.command];
     const bool changes = may_change_something(*queued.command) &&
                          (watched_.tokens.empty() || has_checked_watches_ || flushes_keys(queued));
+    has_selected_ = has_selected_ || queued.command->control == Control::select;
     if (is_config_set(queued) && reply.outcome().code != ErrorCode::none)
       stop(Failure(reply));
     else
@@ -223,11 +224,17 @@ Failure Execution::error_of_skipped() const {
   return Failure("EXECABORT not begun, because one before it was not carried out: " + stopped_by_.text);
 }
 
-// Gives an error to each command that has not begun.
+// Gives an error to each command that has not begun. If one SELECT has run, all do, because the connection
+// would otherwise stay in a database that its client does not expect.
 void Execution::skip_steps() {
   const auto reply = std::make_shared<const Bytes>(error_of_skipped().reply().joined());
   for (const Step& step : std::exchange(steps_, {})) {
     if (step.kind == Step::Kind::trial) continue;
+    if (has_selected_ && step.kind == Step::Kind::command &&
+        plan_.commands()[step.command].command->control == Control::select) {
+      steps_.push_back(step);
+      continue;
+    }
     if (step.groups.empty()) replies_.set({step.command}, reply);
     for (const GroupCommands& group : step.groups)
       for (const Piece& piece : group.pieces) replies_.set(piece, reply);

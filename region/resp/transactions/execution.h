@@ -128,7 +128,7 @@ class Execution {
   bool may_share_ = true;     // Such a commit may be shared with other connections.
   bool any_done_ = false;     // A command was executed, or may have been.
   bool has_changed_ = false;  // A command may have changed something, so the reply cannot be null.
-  bool has_checked_watches_ = false, watch_failed_ = false;
+  bool has_checked_watches_ = false, watch_failed_ = false, has_selected_ = false;
   Failure stopped_by_;  // the error of the first step that was not executed
   bool has_head_ = false, is_written_ = false, awaits_tick_ = false;
 };

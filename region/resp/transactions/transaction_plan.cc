@@ -144,17 +144,22 @@ class Planner {
     (must_precede || loads || may_precede ? steps_ : following_).push_back(std::move(step));
   }
 
-  // A flush behind the commit would delete what other clients write in response to the commit. The flush
-  // stays there only if an earlier script may have computed keys, which the commit could not delete in its
-  // place.
+  // A flush behind the commit would delete what other clients write in response to the commit.
   void put_flush_first(uint32_t index) {
-    if (computes_keys_) return;
     if (std::exchange(early_walks_end_, index + 1) != 0) return;
     add_watched_groups();
     Step& trial = steps_.emplace_back(commit_);
     trial.kind = Step::Kind::trial;
     trial.checks_watches = has_watches_left_;
     sort_by_name(trial.groups);
+    for (GroupCommands& group : trial.groups) {
+      if (group.pieces.empty() || is_elsewhere(index, group)) continue;
+      confine(group, index);
+      if (!plan_.placement().is_whole(group.key.database())) continue;
+      group.pieces.push_back(
+          {.command = index, .left_out = 1});  // The database may be too large for one update.
+      group.writes = true;
+    }
   }
 
   bool is_early(const Step& step) const {
@@ -215,9 +220,6 @@ class Planner {
     group.writes = group.writes || writes;
     latest_keys_.at(key.database()) = key.bytes();
     last_on_keys_ = piece.command;
-    computes_keys_ =
-        computes_keys_ || (may_compute_keys(commands_[piece.command]) && plan_.placement().by_slots &&
-                           !plan_.placement().is_whole(key.database()));
     is_plain_ = false;
   }
 
@@ -314,8 +316,11 @@ class Planner {
         last_write = std::max(last_write, walk->command);
       }
     if (group.pieces.size() == commands) return;
+    const auto is_late = [this](const Piece& one) {
+      return one.left_out != 0 && one.command >= early_walks_end_;
+    };
     std::ranges::stable_sort(group.pieces, {}, &Piece::command);
-    confine(group);
+    confine(group, std::ranges::any_of(group.pieces, is_late) ? UINT32_MAX : early_walks_end_);
   }
 
   // Returns the keys of the group that any command names, or the empty key of a whole database.
@@ -330,29 +335,42 @@ class Planner {
     return keys;
   }
 
+  bool is_elsewhere(uint32_t walk, const GroupCommands& group) const {
+    return plan_.database_of(walk) != group.key.database() &&
+           commands_[walk].command->has(Command::kWalksDatabase);
+  }
+
   // Makes the group do the work of a command on all keys for its keys. Returns false if the databases differ.
+  // An early walk that precedes all commands of a whole database has to spare only the watched keys.
   bool leave_out(GroupCommands& group, Step& walk, bool counts) {
-    const std::set<KeyView, KeyLess>& named = keys_of_group(group.key);
-    const bool is_elsewhere = plan_.database_of(walk.command) != group.key.database() &&
-                              commands_[walk.command].command->has(Command::kWalksDatabase);
-    if (counts || is_elsewhere) passed_groups_ += std::max<size_t>(1, named.size());
+    const bool is_whole = plan_.placement().is_whole(group.key.database());
+    std::set<KeyView, KeyLess> watched;
+    if (is_whole && is_early(walk) &&
+        (group.pieces.empty() || group.pieces.front().left_out != 0 ||
+         group.pieces.front().command > walk.command))
+      for (const KeyView key : plan_.watched_in_group_of(group.key)) watched.insert(key);
+    const std::set<KeyView, KeyLess>& named = watched.empty() ? keys_of_group(group.key) : watched;
+    if (counts || is_elsewhere(walk.command, group)) passed_groups_ += std::max<size_t>(1, named.size());
     if (passed_groups_ > kPassedGroupsMax)
       refusal_ = {ErrorCode::too_large,
                   "commands on all keys stand before later commands on a key more than " +
                       std::to_string(kPassedGroupsMax) + " times; move commands like DBSIZE to either end"};
-    if (is_elsewhere) return false;
+    if (is_elsewhere(walk.command, group)) return false;
     for (const KeyView key : named) {
       walk.left_out.push_back(key);
       group.pieces.push_back(
           {.command = walk.command, .left_out = static_cast<uint32_t>(walk.left_out.size())});
-      if (!plan_.placement().is_whole(key.database())) group.pieces.back().left_out_key = key;
+      if (!is_whole || !key.empty()) group.pieces.back().left_out_key = key;
     }
     return true;
   }
 
   // A command on all keys can leave only named keys to a group, so that group must not compute further keys.
-  void confine(GroupCommands& group) {
-    const auto computes = [this](const Piece& one) { return may_compute_keys(commands_[one.command]); };
+  // The commands from `end` on are exempt, because they follow all such commands.
+  void confine(GroupCommands& group, uint32_t end) {
+    const auto computes = [&](const Piece& one) {
+      return one.command < end && may_compute_keys(commands_[one.command]);
+    };
     if (!plan_.placement().by_slots || plan_.placement().is_whole(group.key.database()) ||
         std::ranges::none_of(group.pieces, computes))
       return;
@@ -366,7 +384,7 @@ class Planner {
   // These are the indexes of the first script and EVALSHA, and of the last script and write on keys.
   uint32_t first_script_ = UINT32_MAX, first_digest_ = UINT32_MAX, last_script_ = 0, last_write_ = 0;
   uint32_t last_on_keys_ = 0;  // This is the latest command on keys so far.
-  bool computes_keys_ = false, selects_ = false, checks_watches_early_ = false;
+  bool selects_ = false, checks_watches_early_ = false;
   bool has_watches_left_;  // The next commit checks the watched keys.
   std::deque<Step> steps_;
   // These describe the commands since the last barrier that has ended a commit.

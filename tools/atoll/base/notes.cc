@@ -36,8 +36,8 @@ constexpr std::string_view kPopNote =
 // The notes of one command form one paragraph, in the order of this table.
 constexpr auto kHelpNotes = std::to_array<HelpNote>({
     {"atoll inspect",
-     "The output includes conflicting values, and each node's contribution to a counter. With --json, it "
-     "also has the stored records of EXPIRE commands. The exit status is 1 if a node does not answer, or if "
+     "The output includes conflicting values, each node's contribution to a counter, "
+     "and the stored records of EXPIRE commands. The exit status is 1 if a node does not answer, or if "
      "the replicas still differ after about a second."},
     {"atoll conflicts",
      "Wherever a command takes a conflict's id, a unique prefix of at least six characters is enough."},
