@@ -9,6 +9,8 @@ namespace atolldb::crdt {
 
 namespace {
 
+constexpr size_t kScannedMax = 8;  // A set with more entries is searched by bisection.
+
 using Interval = DotSet::Interval;
 using Entry = DotSet::Entry;
 using Spans =
@@ -144,7 +146,6 @@ void join_entry(Entry& a, const Entry& b) {
 // cache. A scan fetches those at once, while each step of a binary search would wait for its own cache miss.
 template <typename Entries>
 auto lower(Entries& entries, const Actor& actor) {
-  constexpr size_t kScannedMax = 8;
   if (entries.size() > kScannedMax) return std::ranges::lower_bound(entries, actor, {}, &Entry::actor);
   return entries.begin() +
          std::ranges::count_if(entries, [&](const Entry& one) { return one.actor < actor; });
@@ -268,7 +269,16 @@ bool DotSet::intersects(const DotSet& other) const {
   return false;
 }
 
-void DotSet::insert(const Dot& dot) { insert(dot.actor, dot.counter, dot.counter); }
+// Most dots continue the prefix of an actor in a small set.
+void DotSet::insert(const Dot& dot) {
+  if (entries_.size() <= kScannedMax && dot.counter <= kDotCounterMax)
+    for (Entry& entry : entries_)
+      if (entry.base + 1 == dot.counter && entry.actor == dot.actor && entry.above.empty()) {
+        entry.base = dot.counter;
+        return;
+      }
+  insert(dot.actor, dot.counter, dot.counter);
+}
 
 [[gnu::flatten]] void DotSet::insert(const Actor& actor, uint64_t first, uint64_t last) {
   ensure(first >= 1 && first <= last && last <= kDotCounterMax, "counters run from 1 to kDotCounterMax");

@@ -40,6 +40,7 @@ class DetourPort final : public wan::Detours::Port {
   void send_unheard(NodeNumber neighbour) { add_frame(neighbour, wan::Unheard{}, true); }
   // The size of the frames that wait for take_frames().
   size_t bytes() const { return bytes_; }
+  bool has_frames() const { return !frames_.empty(); }
   std::vector<PeerFrame> take_frames() {
     bytes_ = 0;
     return std::exchange(frames_, {});

@@ -588,7 +588,8 @@ Output Engine::take_output() {
   impl_->explain_replies();
   impl_->node.take_frames(frames);
   for (auto& [to, bytes] : frames) impl_->streams.append_shipped(to, bytes);
-  out.frames = impl_->route(std::move(frames));
+  if (!frames.empty() || impl_->detour_port.has_frames() || impl_->port.has_copies())
+    out.frames = impl_->route(std::move(frames));
   out.replies = has_waits ? impl_->copy_waits.take_replies() : impl_->node.work().out.take_replies();
   if (impl_->node.take_revised())
     out.revision = std::make_shared<topology::Revision>(impl_->node.state().revision);

@@ -23,7 +23,8 @@ void RowCache::Rows::add(BytesView key, BytesView value) {
   if (size_ > bytes_.size()) return;
   const PackedRowHead head{static_cast<uint16_t>(key.size()), static_cast<uint16_t>(value.size())};
   std::memcpy(&bytes_[at], &head, sizeof head);
-  std::ranges::copy(value, std::ranges::copy(key, &bytes_[at] + sizeof head).out);
+  char* const body = &bytes_[at] + sizeof head;
+  value.copy(body + key.copy(body, key.size()), value.size());
 }
 
 void RowCache::Cursor::next() {

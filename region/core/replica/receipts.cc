@@ -141,7 +141,8 @@ void Receipts::add(BytesView request_id, const Dot& dot) {
   Slice& slice = open_.encoded;
   if (slice.size() + bytes > kReceiptBlockBytes) close_block();
   if (slice.end + bytes > buffer_bytes_) begin_buffer(bytes);
-  std::ranges::copy(request_id, std::ranges::copy(head, slice.buffer.get() + slice.end).out);
+  char* const end = slice.buffer.get() + slice.end;
+  request_id.copy(end + head.copy(end, head.size()), request_id.size());
   slice.end += static_cast<uint32_t>(bytes);
   bytes_ += bytes + (open_.updates++ == 0 ? sizeof(Block) : 0);
   open_.up_to_here = latest_of(open_.up_to_here, {made_ms, cancels ? made_ms : 0});

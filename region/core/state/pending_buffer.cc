@@ -49,8 +49,9 @@ PendingBuffer::Slot* PendingBuffer::add(const PlainWrite& write) {
   bucket = slot;
 
   next += sizeof(Slot);
+  // GCC 12 compiles std::ranges::copy() of a view into a loop over single bytes.
   const auto keep = [&next](BytesView view) {
-    return BytesView(std::exchange(next, std::ranges::copy(view, next).out), view.size());
+    return BytesView(std::exchange(next, next + view.copy(next, view.size())), view.size());
   };
   slot->write.key = {keep(write.key.bytes()), write.key.database()};
   slot->write.delta = keep(write.delta);
