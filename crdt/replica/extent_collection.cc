@@ -26,8 +26,11 @@ class LayerCollection {
     const bool is_due = mark.state == State::staged
                             ? mark.due_ms <= key_.replica().time()
                             : allowed_.stable.covers(mark.dots) || canary("layer_collected_early");
-    // A missing root may still be in flight, so even a full disk waits for such a layer.
-    const bool is_forced = allowed_.is_disk_full && has_root && !is_patched;
+    // A missing root may still be in flight, so even a full disk waits for such a layer. It also waits for a
+    // staged layer, because another region may be about to acknowledge that restore.
+    const bool may_be_restored = mark.state == State::staged && key_.replica().origin().regions > 1 &&
+                                 !canary("full_disk_ends_far_restore");
+    const bool is_forced = allowed_.is_disk_full && has_root && !is_patched && !may_be_restored;
     const bool must_go = mark.state > State::retired;
     if (is_patched && !allowed_.folds) return false;
     // An expired head keeps its layers, because another region may have extended its TTL.

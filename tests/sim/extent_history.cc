@@ -259,6 +259,9 @@ class ExtentHistory : ExtentRegions {
     deliver(1);
     overtake(1);
     expect(value() == base_ && value(1) == "old", "a restored string is incomplete");
+    clean_up(1, true);
+    settle();
+    expect(value() == base_, "a full disk in another region has undone a restore");
   }
   void loser_is_journalled_twice() {
     run(0, {of(Op::append, base_)});

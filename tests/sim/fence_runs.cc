@@ -16,7 +16,8 @@ namespace {
 class FenceStage : public Stage {
  public:
   FenceStage(uint64_t seed, uint32_t regions, uint32_t nodes, uint64_t cache_bytes = 0)
-      : Stage(with_fences(seed, regions, nodes, cache_bytes)), far(nodes) {}
+      : FenceStage(with_fences(seed, regions, nodes, cache_bytes)) {}
+  explicit FenceStage(const WorldOptions& chosen) : Stage(chosen), far(chosen.nodes) {}
 
   // Returns the last word of the replies.
   Bytes run(uint32_t machine, const Bytes& lines) {
@@ -58,7 +59,6 @@ class FenceStage : public Stage {
   const uint32_t far;
   RedisClient client{world, world.topology().regions.front()};
 
- private:
   static WorldOptions with_fences(uint64_t seed, uint32_t regions, uint32_t nodes, uint64_t cache_bytes) {
     WorldOptions out = options(seed, regions, nodes);
     out.partitions = 1;
@@ -67,6 +67,8 @@ class FenceStage : public Stage {
     out.databases = {{0, cache_bytes, true}};
     return out;
   }
+
+ private:
   void for_links(void (World::*change)(uint32_t, uint32_t, bool)) {
     const uint32_t last = world.machines() - far;
     for (uint32_t i = 0; i < last * far; ++i) (world.*change)(i / far, last + i % far, true);
@@ -146,6 +148,27 @@ void fences_of_weak_writes(uint64_t seed) {
   s.heal();
   s.expect_lasting("GET k", "new");
   s.expect_everywhere("EXISTS gone", "0");
+}
+
+// An isolated replica takes a weak write, and its region takes that replica out of the ring.
+void fences_await_excluded_node(uint64_t seed) {
+  WorldOptions options = FenceStage::with_fences(seed, 2, 3, 0);
+  options.nodes = 5;
+  options.out_after = Duration::seconds(5);
+  FenceStage s(options);
+  const uint32_t isolated = s.set(0, "k", "old");
+  s.converge();
+  for (uint32_t other = 0; other < s.world.machines(); ++other)
+    if (other != isolated) s.world.cut(isolated, other);
+  s.world.run_for(Duration::seconds(4));
+  s.run(isolated, "ATOLL.QUORUM 1 1\nSET k stale");
+  s.run(s.far, "DEL k");
+  s.world.run_for(Duration::seconds(40));
+  expect(s.world.revision().is_out(s.world.node(isolated)), "the isolated node is still in the ring");
+  for (uint32_t other = 0; other < s.world.machines(); ++other)
+    if (other != isolated) s.world.join(isolated, other);
+  s.world.run_for(Duration::seconds(30));
+  s.expect_lasting("EXISTS k", "0");
 }
 
 // The second region is down, so that no removal of a fence can make up for a faulty sync.
@@ -286,6 +309,7 @@ constexpr std::array kFenceRuns{
     FenceRun{"fences: restart", fences_after_restart},
     FenceRun{"fences: failover", fences_after_failover},
     FenceRun{"fences: weak writes", fences_of_weak_writes},
+    FenceRun{"fences: excluded node", fences_await_excluded_node},
     FenceRun{"fences: sync", fences_in_sync},
     FenceRun{"fences: hidden bitmap", hidden_bitmap_is_collected},
     FenceRun{"fences: new bitmap", bitmap_behind_fence},

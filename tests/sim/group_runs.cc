@@ -197,6 +197,21 @@ void job_is_uncommitted(uint64_t seed, bool by_script) {
   if (!by_script) s.expect_both_everywhere("1");
 }
 
+// Without slots, a write can have read an uncommitted update of its own key.
+void value_is_uncommitted(uint64_t seed) {
+  WorldOptions options = GroupStage::options(seed, 2);
+  options.by_slots = false;
+  GroupStage s(options);
+  s.withhold("the job", {s.x, s.far(), s.far() + 1, s.far() + 2});
+  s.start(s.far(), s.request(region::Op::set, s.kJob, "the job"), Duration::millis(500));
+  expect(s.held(s.x, s.kJob) == "the job", "the job has not arrived");
+  s.start(s.x, s.request(Op::script, s.kJob, "redis.call('SET',KEYS[1],redis.call('STRLEN',KEYS[1]))"),
+          Duration::millis(500));
+  s.world.kill(s.x, false);
+  s.world.run_for(s.kElection);
+  expect(s.get(s.y, s.kJob).empty(), "a failover has kept a write without the update that it has read");
+}
+
 // Machine z lacks the job. The second region gets an offer that z could have made as an earlier coordinator.
 void follower_offers_sync(uint64_t seed) {
   GroupStage s(GroupStage::options(seed, 2));
@@ -279,6 +294,7 @@ const std::map<std::string, GroupRun, std::less<>>& all_group_runs() {
       {"group: inherited job", job_is_inherited},
       {"group: uncommitted job", [](uint64_t seed) { job_is_uncommitted(seed, false); }},
       {"group: uncommitted job, script", [](uint64_t seed) { job_is_uncommitted(seed, true); }},
+      {"group: uncommitted value, no slots", value_is_uncommitted},
       {"group: sync from a follower", follower_offers_sync}};
   return kRuns;
 }

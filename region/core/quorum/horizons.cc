@@ -94,8 +94,11 @@ void Horizons::finish() {
   if (!term_.partition.note_horizon(found.seen, found.issued, term_.partition.commits.committed())) return;
   if (round_->lets_totals_fold) term_.partition.data().note_stable_floors(crdt::floors_of(found.seen));
   round_.reset();
-  term_.horizon = found.seen;
-  term_.horizon_at = term_.now();
+  // Fences go by this horizon. A node that is out of its ring may still return with weak writes (rule 41).
+  if (!term_.node.revision.excludes_nodes() || canary("fence_ignores_excluded_node")) {
+    term_.horizon = found.seen;
+    term_.horizon_at = term_.now();
+  }
   term_.partition.retire_given_up(found.revision, found.issued);
   for (const Follower& follower : term_.quorum.followers())
     if (term_.node.peers.up(follower.node)) term_.work.out.send(follower.node, found);

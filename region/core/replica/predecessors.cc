@@ -7,9 +7,12 @@
 namespace atolldb::region {
 
 // Floors are left out. Every replica has their real updates, and a fold must not wait for its own fillers.
+// A cluster without slots may have nodes of version 0.4 until it has agreed on groups.
 crdt::DotSet Partition::uncommitted_arrivals() const {
   crdt::DotSet out;
-  if (!node_.topology.placement.by_slots) return out;
+  if (!node_.topology.placement.by_slots &&
+      (!node_.compatibility.allows(Feature::groups) || canary("arrivals_named_only_with_slots")))
+    return out;
   const crdt::DotSet& committed = commits.committed();
   for (const crdt::DotSet::Entry& entry : data_.clock().entries()) {
     if (entry.is_floor() || node_.region_of(entry.actor.node) == node_.region) continue;
@@ -56,9 +59,11 @@ std::optional<Dot> ArrivalGate::dot_if_awaited(const Entry& entry) const {
   return head->dot;
 }
 
-// A full disk refuses the missing arrival until removals have made room, so it takes those at once.
+// A full disk refuses the missing arrival until removals have made room, so it takes those at once. Without
+// slots, arrivals keep no order among themselves.
 bool ArrivalGate::must_follow(const Entry& entry) const {
-  if (!entry.pending()) return dot_if_awaited(entry) && !canary("arrival_logged_early");
+  if (!entry.pending())
+    return partition_.data().placement().by_slots && dot_if_awaited(entry) && !canary("arrival_logged_early");
   if (!store_.disk_full(storage::Room::plenty)) return !canary("pending_logged_early");
   const auto delta = crdt::decode_outline(entry.delta, 0);
   return !delta || !crdt::only_removes(*delta);
