@@ -12,6 +12,7 @@
 namespace atolldb::region {
 
 namespace {
+constexpr size_t kRequestBytes = 8, kDoorBytes = 1;
 constexpr size_t kWaitingJobBytesMax = 64u << 20;  // The limit applies to the whole node.
 
 // A pipeline within one group travels as one request that declares its keys, as scripts and transactions do.
@@ -45,8 +46,11 @@ storage::Detail detail_for(const Request& request) {
 }
 }  // namespace
 
-// Requests without a connection need not keep any order.
-bool is_ordered(const Job& job) { return !connection_of(job.to).empty(); }
+// The client ids of one connection's requests differ only in their last eight bytes (resp_server.h). Requests
+// with shorter ids need not keep any order.
+bool is_ordered(const Job& job) {
+  return job.to.token == 0 && job.to.client.size() > kDoorBytes + kRequestBytes;
+}
 
 KeyPlace locate_request(const Placement& placement, const Request& request) {
   const bool by_cursor = has_trait(request.op, op_table::kByCursor) ||
@@ -65,10 +69,13 @@ Job job_of(const Placement& placement, Effects::Returned&& returned) {
           .key_hash = place.hash};
 }
 
-ConnectionKey connection_key(const Job& job) { return {Bytes(connection_of(job.to)), job.request.key}; }
+ConnectionKey connection_key(const Job& job) {
+  const Bytes& name = job.to.client;
+  return {is_ordered(job) ? name.substr(0, name.size() - kRequestBytes) : Bytes(), job.request.key};
+}
 
 uint64_t line_of(const Job& job) {
-  const BytesView connection = connection_of(job.to);
+  const BytesView connection = BytesView(job.to.client).substr(0, job.to.client.size() - kRequestBytes);
   const uint64_t of_key = job.key_hash + 2 * uint64_t{job.request.key.database()};
   return (std::hash<BytesView>()(connection) + of_key) | 1;
 }

@@ -74,9 +74,6 @@ KeyScheduler::KeyScheduler(Term& term, Committer& committer, ReadPath& reads, Wr
 // -- When batches run
 
 bool KeyScheduler::take(const Request& request, const ReplyTo& to, Instant deadline) {
-  if (Gatherings& gatherings = waits_.locks().gatherings; !gatherings.empty())
-    if (const std::optional<Instant> end = gatherings.note_return(connection_of(to), term_.now()))
-      term_.work.scripts.add_timed(*end, {.partition = term_.partition.id, .key = {}, .only_wakes = true});
   if (!waits_.hold(request, to, deadline, reads_.is_stale(request))) return false;
   if (runs_on_draft(request.op)) run_due();
   return true;
@@ -316,7 +313,8 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
   }
   if (update && waits_.locks().is_distant() && !batch.is_full() && !batch.is_long() &&
       batch.draft().further_keys() < KeyClaim::kKeysMax)
-    expect_returns(*update, finished);
+    for (const auto& [written, parts] : update->sections())
+      waits_.locks().gatherings.note_submitted(written, finished.size() > 1, term_.now());
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.request.op);
   if (CommitStep step = commit_step_of(first.request); step.role != CommitRole::alone)
@@ -324,15 +322,6 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
   else
     finish(finished, std::move(update), &batch.draft().grants());
   yields ? waits_.pause(key) : waits_.end_turn(key);
-}
-
-void KeyScheduler::expect_returns(const crdt::Delta& update, std::span<const Finished> finished) {
-  std::vector<KeyView> keys;
-  for (const auto& [written, parts] : update.sections()) keys.emplace_back(written);
-  std::vector<BytesView> connections;
-  connections.reserve(finished.size());
-  for (const Finished& one : finished) connections.push_back(connection_of(one.waiter.to));
-  waits_.locks().gatherings.note_submitted(keys, connections, term_.now());
 }
 
 // Begins or resumes the request's batch, and sets the replica's time for expiry checks to the batch's time.

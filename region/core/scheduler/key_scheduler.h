@@ -80,7 +80,6 @@ class KeyScheduler {
   Status check_holds(KeyWaits::Waiter& first);
   Status begin_or_resume(KeyWaits::Waiter& first);
   bool has_read_uncommitted(const KeyWaits::Waiter& waiter) const;
-  void expect_returns(const crdt::Delta& update, std::span<const Finished> finished);
   void keep_read_keys(std::span<const Finished> all, const Dot& update);
   void line_up(KeyBatch& open);
   bool wait_in_line(const Key& key, KeyBatch& open);

@@ -65,12 +65,4 @@ struct ReplyTo {
   LoadTicket load = {};
 };
 
-// Returns the name of a client's connection to this node, or an empty view. The routes of one connection's
-// requests differ only in their last eight bytes (resp_server.h). Shorter routes belong to no connection.
-inline BytesView connection_of(const ReplyTo& to) {
-  constexpr size_t kRequestBytes = 8, kDoorBytes = 1;
-  if (to.token != 0 || to.client.size() <= kDoorBytes + kRequestBytes) return {};
-  return {to.client.data(), to.client.size() - kRequestBytes};
-}
-
 }  // namespace atolldb::region
