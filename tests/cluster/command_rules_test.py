@@ -12,7 +12,7 @@ import subprocess
 import unittest
 import urllib.request
 
-from cluster import Cluster, ClusterTest, SharedClusterTest, long_only, main, wait_until
+from cluster import Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
 from redis_server import Reference, unused_port
 from resp_client import Client, Error
 
@@ -305,6 +305,25 @@ class CommandRules(SharedClusterTest):
             with Client(other.port("eu-1")) as app:
                 app.call("AUTH", "app", "secret")
                 self.assert_denied(app.call("FLUSHALL"), "flushall")
+
+
+class Stretched(ClusterTest):
+    def test_a_pipelined_store_needs_no_write_right_to_its_source(self):
+        cluster = self.enterContext(Cluster(sites="eu,us,ap"))
+        admin, app = (self.enterContext(Client(cluster.port("eu-1"))) for _ in range(2))
+        for line in ("SADD in:set 2 1", "SET secret:1 hidden"):
+            insist(admin, *line.split())
+        cluster.run("access", "init", "--cluster", "--open", "-t", cluster.topology)
+        as_root(cluster, "access", "add", "default", "--may", "users")
+        wait_until("the user exists",
+                   lambda: admin.call(*"ACL SETUSER app on >secret +@all %R~in:* ~out:*".split()) == "OK")
+        self.assertEqual(app.call("AUTH", "app", "secret"), "OK")
+        for line, wanted in (("SUNIONSTORE out:all in:set", "2"), ("COPY in:set out:copy", "1"),
+                             ("SORT in:set", "[b'1', b'2']"), ("SORT in:set GET secret:*", "NOPERM"),
+                             ("SUNIONSTORE in:set out:all", "NOPERM"), ("RENAME in:set out:set", "NOPERM")):
+            app.socket.sendall(f"{line}\r\nPING\r\n".encode())
+            self.assertIn(wanted, str(app.read()), line)
+            self.assertEqual(app.read(), "PONG")
 
 
 class UsersFile(ClusterTest):

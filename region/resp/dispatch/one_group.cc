@@ -1,6 +1,7 @@
 #include "region/resp/dispatch/one_group.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
@@ -104,7 +105,10 @@ bool splits_after(const Conversation& c, const Response& response) {
 // goes on as its ordinary coroutine, as it does when it is sent alone (Execution::next_attempt()).
 Routine run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
+  // The rights have been checked, and the user may only read some of the keys.
+  const region::Who user = std::exchange(c.who, region::kNodeItself);
   Response response = co_await c.ask_replies(call);
+  c.who = user;
   if (!splits_after(c, response)) co_return write_last_reply(c, std::move(response));
   if (const Command& command = *find_command(c.words.front()); !command.has(Command::kEachKey)) {
     c.may_restart = false;
