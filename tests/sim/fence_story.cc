@@ -339,8 +339,10 @@ class FenceStory {
     const auto has = [&](uint64_t count) { return world_.name(machine) + " has " + std::to_string(count); };
     if (status.at("evicted") > 0) world_.probes().hit(Probe::key_evicted);
     expect(status.at("fences_dropped") == 0, world_.name(machine) + " has dropped fences without need");
-    // A fence waits for all regions, and a clock that was ahead can add half a minute.
-    if (has_right_clocks(plan_) && !faults_.awaits_lost_region())
+    // A fence waits for all regions, and for the nodes that an operator keeps out of their rings. A clock
+    // that was ahead can add half a minute.
+    if (has_right_clocks(plan_) && !faults_.awaits_lost_region() &&
+        std::ranges::none_of(world_.revision().out, &topology::OutNode::by_hand))
       expect(fenced == 0 && status.at("fenced_keys") == 0,
              has(fenced) + " keys with fences, and reports " + status.at("fenced_keys").dump());
     for (const auto& [partition, bytes] : cached)

@@ -117,6 +117,7 @@ Lines find_database_troubles(const Placement& placement, const Reports& nodes) {
       lines.push_back("some deletes in " + name + " may be undone by concurrent writes, because " +
                       joined(dropping) +
                       " had no room for their fences in the last ten minutes: reconnect any absent region, "
+                      "bring back or remove the nodes that are out of their rings, "
                       "and give full disks more space" +
                       (share > 0 ? ", or " + enlarge : ""));
   }
