@@ -243,7 +243,9 @@ void Facts::note_hint(uint32_t machine, storage::LogPosition at, const region::H
 bool Facts::has_lost(const Update& update, uint32_t copies) const {
   const auto is_gone = [&](uint32_t machine) {
     const auto at = gone_.find(machine);
-    return at != gone_.end() && at->second >= update.issued;
+    const auto emptied = emptied_.find({machine, update.partition});
+    return (at != gone_.end() && at->second >= update.issued) ||
+           (emptied != emptied_.end() && emptied->second >= update.issued);
   };
   return is_gone(update.machine) && std::ranges::count_if(update.held, is_gone) >= int64_t{copies};
 }
@@ -330,6 +332,7 @@ void Facts::apply(Instant now, uint32_t machine, storage::LogPosition at, BytesV
     m.pulls.erase(reset->partition);
     m.pending.push_back({at, reset->partition, {}, {}, true});
     if (fresh) ++m.resets, probes_.hit(Probe::partition_reset);
+    if (fresh && damaged_.contains(machine)) emptied_[{machine, reset->partition}] = now;
   } else if (fresh && std::holds_alternative<region::RegainedRecord>(*decoded)) {
     probes_.hit(Probe::memory_regained);
   } else if (fresh && std::holds_alternative<region::ForgotRecord>(*decoded)) {

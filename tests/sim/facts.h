@@ -131,6 +131,8 @@ class Facts {
   void note_batch(BytesView delta, const std::vector<const region::Request*>& writes);
   // The machine's disk is lost, or its node is removed from the cluster.
   void note_gone(Instant now, uint32_t machine) { gone_[machine] = now; }
+  // The machine has a damaged row, and will empty that row's partition when it finds the damage (rule 16).
+  void note_damaged(uint32_t machine) { damaged_.insert(machine); }
   // The machine's rows of the partition may differ from what its updates imply.
   void note_deviation(uint32_t machine, PartitionId partition) {
     deviating_.emplace(topology_.nodes[machine % topology_.nodes.size()].number, partition);
@@ -241,6 +243,9 @@ class Facts {
   std::unordered_map<uint64_t, uint32_t> by_filler_;
   std::map<PartitionId, crdt::DotSet> folded_;  // the updates that folds have named
   std::map<uint32_t, Instant> gone_;            // by machine: the last time
+  std::set<uint32_t> damaged_;
+  // This is the last time at which a damaged machine has emptied a partition.
+  std::map<std::pair<uint32_t, PartitionId>, Instant> emptied_;
   std::unordered_map<Bytes, std::vector<uint32_t>> by_key_;
   std::vector<std::vector<uint32_t>> of_partition_;  // in the order of issue
   std::vector<Machine> machines_;

@@ -401,6 +401,7 @@ bool Faults::lose_memory(const PlannedFault& fault) {
   if (fault.kind == FaultKind::flipped_row) {
     if (!damage_row(machine, dice)) return false;
     latent_[machine] = world_.facts().resets(machine);
+    world_.facts().note_damaged(machine);
     memory_lost_ = true;
     disturb(region, true);  // until the end: it may be met at any time
     return true;
