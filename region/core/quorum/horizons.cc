@@ -53,8 +53,12 @@ void Horizons::begin() {
     return;
   const auto own = report(seen_by_all());
   if (!own) return;
-  round_ = std::make_unique<Round>(Round{
-      *own, {}, term_.now(), term_.node.present, term_.node.compatibility.allows(Feature::whole_totals)});
+  round_ = std::make_unique<Round>(Round{*own,
+                                         {},
+                                         term_.now(),
+                                         term_.node.present,
+                                         term_.node.compatibility.allows(Feature::whole_totals),
+                                         !term_.node.revision.excludes_nodes()});
   for (const RegionId region : term_.node.present)
     if (region != term_.node.region) round_->answered[region] = false;
 }
@@ -93,9 +97,10 @@ void Horizons::finish() {
   const Horizon found = round_->found;
   if (!term_.partition.note_horizon(found.seen, found.issued, term_.partition.commits.committed())) return;
   if (round_->lets_totals_fold) term_.partition.data().note_stable_floors(crdt::floors_of(found.seen));
+  const bool has_all_nodes = round_->began_with_all_nodes && !term_.node.revision.excludes_nodes();
   round_.reset();
-  // Fences go by this horizon. A node that is out of its ring may still return with weak writes (rule 41).
-  if (!term_.node.revision.excludes_nodes() || canary("fence_ignores_excluded_node")) {
+  // Fences use this horizon. A node that is out of its ring may still return with weak writes (rule 41).
+  if (has_all_nodes || canary("fence_ignores_excluded_node")) {
     term_.horizon = found.seen;
     term_.horizon_at = term_.now();
   }

@@ -40,6 +40,7 @@ class Horizons {
     // Set if the round began after the cluster had agreed on Feature::whole_totals. Only such a round allows
     // combining old running totals, because older versions combine them differently (rule 40).
     bool lets_totals_fold = false;
+    bool began_with_all_nodes = false;  // No node was out of its ring when the round began.
   };
 
   uint64_t confirm_revision();
