@@ -262,6 +262,38 @@ TEST_CASE("commits: a script computes a key, it may follow a flush but not prece
   CHECK(world.exec(world.client, {{"FLUSHDB"}, script}) == "*2\r\n+OK\r\n:1\r\n");
 }
 
+TEST_CASE("commits: a command on all keys precedes a script, the script may compute keys (G14)", "[region]") {
+  CommitWorld world;
+  const Words script{"EVAL", "return redis.call('incr', KEYS[1] .. 'c')", "1", "{g}k"};
+  const Words before = GENERATE(Words{"GET", "first"}, Words{"SELECT", "0"}, Words{"DEL", "{g}k"});
+  if (before[0] != "SELECT" && GENERATE(false, true)) world.ask(world.client, {"WATCH", "{g}k"});
+  CHECK_THAT(world.exec(world.client, {before, {"DBSIZE"}, script, {"DBSIZE"}}),
+             Catch::EndsWith("\r\n:1\r\n:1\r\n:2\r\n"));
+  const Words reader{"EVAL_RO", "return redis.call('exists', KEYS[1] .. 'c')", "1", "{g}k"};
+  CHECK(world.exec(world.client, {{"SET", "a", "v"}, {"FLUSHDB"}, reader}) == "*3\r\n+OK\r\n+OK\r\n:0\r\n");
+}
+
+TEST_CASE("commits: the quorums change before a flush, the flush and the commit obey them", "[region]") {
+  CommitWorld world;
+  resp::Node& node = world.client.node();
+  node.n = 3;
+  node.r = node.w = 2;
+  const bool is_raised = GENERATE(false, true);
+  world.ask(world.client, {"ATOLL.QUORUM", "2", is_raised ? "2" : "3"});
+  std::vector<int> of_flush, of_commit;
+  world.client.on_request = [&](const Request& request) {
+    if (request.op == region::Op::keys) of_flush.push_back(request.w);
+    if (request.key.bytes() == "b") of_commit.push_back(request.w);
+  };
+  CHECK(
+      world.exec(world.client,
+                 {{"INCR", "a"}, {"ATOLL.QUORUM", "2", is_raised ? "3" : "2"}, {"FLUSHDB"}, {"INCR", "b"}}) ==
+      "*4\r\n:1\r\n+OK\r\n+OK\r\n:1\r\n");
+  REQUIRE((!of_flush.empty() && !of_commit.empty()));
+  CHECK((of_flush.front() == 3) == is_raised);
+  CHECK(of_commit.back() == 3);
+}
+
 TEST_CASE("commits: a write behind a flush is refused, the connection returns to its database", "[region]") {
   CommitWorld world;
   CHECK_THAT(

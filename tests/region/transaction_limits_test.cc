@@ -242,6 +242,9 @@ TEST_CASE("limits: FLUSHALL precedes a write to a large whole database, all or n
   world.ask(world.client, {"WATCH", "text"});
   CHECK(world.run("FLUSHALL; SET new v") == "*2\r\n+OK\r\n+OK\r\n");
   CHECK(world.ask(world.client, {"DBSIZE"}) == ":1\r\n");
+  world.ask(world.client, {"MSET", "a", "1", "b", "2"});
+  world.ask(world.client, {"MSET", "c", "3", "d", "4"});
+  CHECK(world.run("SELECT 1; FLUSHALL; DBSIZE") == "*3\r\n+OK\r\n+OK\r\n:0\r\n");
 }
 
 }  // namespace atolldb::testing::limit_tests

@@ -5,38 +5,29 @@
 
 namespace atolldb::resp {
 
-// A coroutine keeps this type in its frame, so GCC warns if the type lies in an unnamed namespace.
-struct Consistency {
-  uint8_t r, w;
-  region::OnBehind on_behind;
+void Consistency::apply_to(Session& session) const {
+  session.r = r;
+  session.w = w;
+  session.on_behind = on_behind;
+}
 
-  explicit Consistency(const Session& session) : r(session.r), w(session.w), on_behind(session.on_behind) {}
-
-  void apply_to(Session& session) const {
-    session.r = r;
-    session.w = w;
-    session.on_behind = on_behind;
-  }
-
-  // A quorum of 0 stands for the topology's quorum.
-  void raise_to(const Consistency& other, const Node& node) {
-    const auto larger = [](uint32_t a, uint32_t b, uint32_t usual) {
-      return static_cast<uint8_t>((a == 0 ? usual : a) >= (b == 0 ? usual : b) ? a : b);
-    };
-    r = larger(r, other.r, node.r);
-    w = larger(w % region::kSloppy, other.w % region::kSloppy, node.w) | (w & other.w & region::kSloppy);
-    if (other.on_behind != region::OnBehind::stale) on_behind = other.on_behind;
-  }
-};
+// A quorum of 0 stands for the topology's quorum.
+void Consistency::raise_to(const Consistency& other, const Node& node) {
+  const auto larger = [](uint32_t a, uint32_t b, uint32_t usual) {
+    return static_cast<uint8_t>((a == 0 ? usual : a) >= (b == 0 ? usual : b) ? a : b);
+  };
+  r = larger(r, other.r, node.r);
+  w = larger(w % region::kSloppy, other.w % region::kSloppy, node.w) | (w & other.w & region::kSloppy);
+  if (other.on_behind != region::OnBehind::stale) on_behind = other.on_behind;
+}
 
 namespace {
 
 // Runs the commands that set the consistency on a scratch session, and gives their tokens to the real
 // session.
 Consistency anticipate_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
-                                const Step& step) {
+                                const Step& step, Consistency strictest) {
   Session scratch;
-  Consistency strictest(*c.session);
   strictest.apply_to(scratch);
   const auto swap_tokens = [&scratch, &session = *c.session] {
     std::swap(scratch.seen, session.seen);
@@ -78,12 +69,12 @@ std::optional<Protocol> protocol_chosen_by(const QueuedCommand& queued) {
 }
 
 Routine with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
-                                const Step& step, Routine commit) {
+                                const Step& step, Consistency initial, Routine commit) {
   Session& session = *c.session;
   const Consistency before(session);
   region::Seen seen = session.seen;
   const bool continued = session.continued, has_lost_history = session.has_lost_history;
-  anticipate_settings(c, node, plan, step).apply_to(session);
+  anticipate_settings(c, node, plan, step, initial).apply_to(session);
   while (commit.proceed()) co_await std::suspend_always();
   before.apply_to(session);
   // The session keeps only the timestamp of the commit itself.

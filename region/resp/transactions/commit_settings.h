@@ -3,10 +3,12 @@
 // commands on keys (rule 24, "Transactions and watches", in docs/internals/replication/transactions.md).
 //
 // Such a command runs after the commit, so a refused transaction leaves the connection's settings alone. The
-// commit anticipates its effect on the later commands.
+// commit anticipates its effect on the later commands. Only a flush that runs before the commit takes the
+// earlier settings of the consistency along.
 
 #include <optional>
 
+#include "region/resp/dispatch/session.h"
 #include "region/resp/transactions/transaction_plan.h"
 
 namespace atolldb::resp {
@@ -18,8 +20,19 @@ inline bool sets_consistency(const Command& command) {
   return command.control == Control::token || command.has(Command::kSetsQuorum);
 }
 
+// A session's quorums, and what the session does at a node that is behind its token.
+struct Consistency {
+  uint8_t r, w;
+  region::OnBehind on_behind;
+
+  explicit Consistency(const Session& session) : r(session.r), w(session.w), on_behind(session.on_behind) {}
+  void apply_to(Session& session) const;
+  void raise_to(const Consistency& other, const Node& node);
+};
+
 // Runs `commit`, the routine of `step`, with the strictest settings that apply to any of the step's commands.
+// The session has had the settings `initial` before any of `step.settings` has run.
 Routine with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
-                                const Step& step, Routine commit);
+                                const Step& step, Consistency initial, Routine commit);
 
 }  // namespace atolldb::resp

@@ -8,7 +8,6 @@
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/transactions/commit_in_turn.h"
-#include "region/resp/transactions/commit_settings.h"
 #include "region/resp/transactions/failed_writes.h"
 #include "region/resp/transactions/left_out.h"
 
@@ -174,8 +173,10 @@ Routine Execution::routine(Conversation& conversation) {
   if (running_.kind == Step::Kind::fetch) return fetch_replies(conversation);
   if (running_.kind == Step::Kind::publish) return publish_messages(conversation);
   Routine commit = running_.kind == Step::Kind::group ? run_group(conversation) : run_groups(conversation);
+  const std::optional<Consistency> at_trial = std::exchange(at_trial_, std::nullopt);
   if (running_.settings.empty()) return commit;
-  return with_strictest_settings(conversation, node_, plan_, running_, std::move(commit));
+  return with_strictest_settings(conversation, node_, plan_, running_,
+                                 at_trial.value_or(Consistency(*conversation.session)), std::move(commit));
 }
 
 // A barrier may precede the check of the watched keys, so it must not rule out the null reply.
@@ -195,7 +196,9 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
   if (running_.checks_watches) has_checked_watches_ = std::ranges::none_of(steps_, &Step::checks_watches);
   is_running_ = false;
   if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
-  if (watch_failed_ || is_stopped()) skip_steps();
+  if (!watch_failed_ && !is_stopped()) return;
+  if (!std::exchange(has_skipped_, true)) skip_steps();
+  if (watch_failed_) messages_.take();
 }
 
 bool Execution::has_lost_writes() const {
@@ -240,7 +243,6 @@ void Execution::skip_steps() {
       for (const Piece& piece : group.pieces) replies_.set(piece, reply);
   }
   for (const uint32_t command : messages_.drop_commands()) replies_.set({command}, reply);
-  if (watch_failed_) messages_.take();
 }
 
 // Publishes the queued messages. Only PUBLISH reports a failure, because a script already has its reply.
@@ -399,6 +401,7 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
 
 // Commands on siblings that need several updates are no refusal, because the commit will split them.
 Routine Execution::run_trial(Conversation& c) {
+  at_trial_.emplace(*c.session);
   std::optional<LockedGroups> locked;
   for (Routine trial = commit_groups(c, locked, false); trial.proceed();) co_await std::suspend_always();
   watch_failed_ = locked->has_failed_watch;

@@ -19,6 +19,7 @@
 
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/refusal_check.h"
+#include "region/resp/transactions/commit_settings.h"
 #include "region/resp/transactions/group_step.h"
 #include "region/resp/transactions/locked_groups.h"
 #include "region/resp/transactions/shared_commits.h"
@@ -123,12 +124,13 @@ class Execution {
   std::multimap<uint32_t, GroupReplies> incomplete_;
   Bytes name_;  // The parts of a split group keep their keys locked under this name.
   std::optional<KeyView> woken_for_;
+  std::optional<Consistency> at_trial_;  // Settings may run between a trial and its commit.
   int attempt_ = 1;
   bool retries_commit_;       // A commit across groups that has failed with BUSY is repeated within its step.
   bool may_share_ = true;     // Such a commit may be shared with other connections.
   bool any_done_ = false;     // A command was executed, or may have been.
   bool has_changed_ = false;  // A command may have changed something, so the reply cannot be null.
-  bool has_checked_watches_ = false, watch_failed_ = false, has_selected_ = false;
+  bool has_checked_watches_ = false, watch_failed_ = false, has_selected_ = false, has_skipped_ = false;
   Failure stopped_by_;  // the error of the first step that was not executed
   bool has_head_ = false, is_written_ = false, awaits_tick_ = false;
 };

@@ -40,6 +40,12 @@ bool may_compute_keys(const QueuedCommand& queued) {
 
 bool is_walk(const QueuedCommand& queued) { return lists_keys(*queued.command) || flushes_keys(queued); }
 
+// ATOLL.TOKEN without arguments only reads the session's token.
+bool changes_consistency(const QueuedCommand& queued) {
+  return sets_consistency(*queued.command) &&
+         (queued.command->control != Control::token || queued.words.size() > 1);
+}
+
 // Returns whether commands on keys must not be moved past this command without keys.
 bool is_barrier(const Command& command) {
   return looks_at_all_keys(command) && writes_keys(command) &&
@@ -66,7 +72,9 @@ class Planner {
     for (uint32_t index = 0; index < commands_.size(); ++index) {
       const Command& command = *commands_[index].command;
       selects_ = selects_ || command.control == Control::select;
+      sets_consistency_ = sets_consistency_ || changes_consistency(commands_[index]);
       if (writes_keys(command) && !command.keys.empty()) last_write_ = index;
+      if (!first_computing_ && computes_in_spread_database(index)) first_computing_ = index;
       if (!command.has(Command::kScript)) continue;
       first_script_ = std::min(first_script_, index);
       last_script_ = index;
@@ -134,11 +142,13 @@ class Planner {
     if (must_precede && has_watches_left_ && !std::exchange(checks_watches_early_, true))
       check_watches_early();
     const bool is_leading = !has_watches_left_ && commit_.groups.empty();
-    const bool flushes_first = index < last_write_ && flushes_keys(queued);
-    if (step.is_barrier || (flushes_first && is_leading))
+    const bool precedes_computing = first_computing_ && index < *first_computing_;
+    if (step.is_barrier || (flushes_keys(queued) && is_leading))
       std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_));
-    else if (flushes_first)
+    else if (flushes_keys(queued) && (index < last_write_ || precedes_computing))
       put_flush_first(index);
+    else if (lists_keys(*queued.command) && precedes_computing && may_list_first())
+      early_walks_end_ = index + 1;
     // A refused commit must not leave the connection in another database.
     const bool may_precede = is_leading && following_.empty() && queued.command->control != Control::select;
     (must_precede || loads || may_precede ? steps_ : following_).push_back(std::move(step));
@@ -146,7 +156,8 @@ class Planner {
 
   // A flush behind the commit would delete what other clients write in response to the commit.
   void put_flush_first(uint32_t index) {
-    if (std::exchange(early_walks_end_, index + 1) != 0) return;
+    early_walks_end_ = index + 1;
+    if (std::exchange(has_trial_, true)) return;
     add_watched_groups();
     Step& trial = steps_.emplace_back(commit_);
     trial.kind = Step::Kind::trial;
@@ -162,9 +173,19 @@ class Planner {
     }
   }
 
+  // A listing before the commit lets later commands compute their keys (confine()). No trial precedes that
+  // listing, so it must not take along a change of the connection that the commit has yet to allow.
+  bool may_list_first() const { return !sets_consistency_ && !(selects_ && has_watches_left_); }
+
   bool is_early(const Step& step) const {
     const QueuedCommand& queued = commands_[step.command];
-    return step.command < early_walks_end_ && (is_walk(queued) || queued.command->control == Control::select);
+    return step.command < early_walks_end_ &&
+           (is_walk(queued) || queued.command->control == Control::select || changes_consistency(queued));
+  }
+
+  bool computes_in_spread_database(uint32_t index) const {
+    return may_compute_keys(commands_[index]) && plan_.placement().by_slots &&
+           !plan_.placement().is_whole(plan_.database_of(index));
   }
 
   void add_watched_groups() {
@@ -247,6 +268,7 @@ class Planner {
     if (!groups.empty()) steps_.push_back(std::move(commit_));
     std::move(late, following_.end(), std::back_inserter(steps_));
     early_walks_end_ = 0;
+    has_trial_ = false;
     commit_ = {};
     following_.clear();
     places_.clear();
@@ -383,8 +405,9 @@ class Planner {
   const std::vector<QueuedCommand>& commands_;
   // These are the indexes of the first script and EVALSHA, and of the last script and write on keys.
   uint32_t first_script_ = UINT32_MAX, first_digest_ = UINT32_MAX, last_script_ = 0, last_write_ = 0;
-  uint32_t last_on_keys_ = 0;  // This is the latest command on keys so far.
-  bool selects_ = false, checks_watches_early_ = false;
+  uint32_t last_on_keys_ = 0;                // This is the latest command on keys so far.
+  std::optional<uint32_t> first_computing_;  // the first command that may compute keys in a spread database
+  bool selects_ = false, sets_consistency_ = false, checks_watches_early_ = false;
   bool has_watches_left_;  // The next commit checks the watched keys.
   std::deque<Step> steps_;
   // These describe the commands since the last barrier that has ended a commit.
@@ -392,6 +415,7 @@ class Planner {
   Step commit_;
   std::deque<Step> following_;  // These steps run after the commit, unless is_early().
   uint32_t early_walks_end_ = 0;
+  bool has_trial_ = false;
   std::optional<std::vector<Step*>> walks_;
   bool is_plain_ = false;  // The commit has one command, which makes one request.
   // A script that uses no key joins its database's latest group, or else the group of the empty key.

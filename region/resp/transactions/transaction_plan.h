@@ -8,6 +8,7 @@
 // - A command without keys is a step of its own, which follows the commit. It runs before the commit if no
 //   key is watched, and if it precedes SELECT and all commands on keys.
 // - A flush also runs before the commit if writes follow it, because other clients may act on those writes.
+//   Any command on all keys does so if it precedes the scripts, because those may compute their keys.
 // - A command on all keys leaves to the commit those keys that it would meet too early or too late
 // (left_out.h).
 // - The commit anticipates the commands that change the connection (commit_settings.h).
