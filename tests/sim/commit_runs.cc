@@ -155,6 +155,8 @@ void rival_follows_push(uint64_t seed, bool does_woken_pop) {
 // An increment of the second region has reached only x.
 void sum_waits(uint64_t seed) {
   ReplicaStage s(ReplicaStage::options(seed, 2));
+  // Replicas would log a guarded increment only after the other region's increment (rule 48).
+  if (seed % 2 == 1) s.world.use_old_clients();
   s.world.network().loses = [&s](uint32_t from, uint32_t, BytesView frame) {
     const auto is_foreign = [&s](const region::Entry& entry) {
       return crdt::decode_head(entry.delta).value().dot.actor.node != s.world.node(s.x);

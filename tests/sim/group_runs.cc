@@ -205,7 +205,8 @@ void value_is_uncommitted(uint64_t seed) {
   s.withhold("the job", {s.x, s.far(), s.far() + 1, s.far() + 2});
   s.start(s.far(), s.request(region::Op::set, s.kJob, "the job"), Duration::millis(500));
   expect(s.held(s.x, s.kJob) == "the job", "the job has not arrived");
-  s.start(s.x, s.request(Op::script, s.kJob, "redis.call('SET',KEYS[1],redis.call('STRLEN',KEYS[1]))"),
+  s.start(s.x,
+          s.request(region::Op::script, s.kJob, "redis.call('SET',KEYS[1],redis.call('STRLEN',KEYS[1]))"),
           Duration::millis(500));
   s.world.kill(s.x, false);
   s.world.run_for(s.kElection);
