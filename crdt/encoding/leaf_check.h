@@ -26,6 +26,8 @@ class LeafCheck {
   // The next row, as it lies in the store. `kept`: the digests of all leaves. Those that have ended with this
   // row, or were passed over, and have another one, are differing.
   void show(uint32_t leaf, const std::optional<Digest>& row, const std::vector<Digest>& kept) {
+    // A new row can appear between at() and the leaves that were left out. Its leaf has already been checked.
+    if (leaf < leaf_) return;
     pass(leaf, kept);
     if (row) sum_ += *row;
   }

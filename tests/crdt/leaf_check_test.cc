@@ -1,5 +1,7 @@
 // Rows that are gone without a trace, or that a disk has turned back (hazard 38): nothing but the digests of
 // their leaves can tell.
+#include "crdt/encoding/leaf_check.h"
+
 #include <algorithm>
 #include <catch2/catch.hpp>
 
@@ -300,4 +302,18 @@ TEST_CASE("rows and digests: a row comes from who has seen more, what that had s
   one.take(late);
   CHECK(one.siblings("k") == std::vector<Bytes>{"over both"});
   CHECK(one.replica.digest() == other.replica.digest());
+}
+
+TEST_CASE("rows and digests: a row is written before a gap of a paused scan, no leaf differs", "[crdt]") {
+  const Digest early{1, 2}, added{3, 4}, late{5, 6};
+  std::vector<Digest> kept{early, {}, late};
+  LeafCheck check;
+  check.show(0, early, kept);
+  check.pass(1, kept);
+  check.leave_out(2);
+  kept[0] += added;
+  check.show(0, added, kept);
+  check.show(2, late, kept);
+  check.end(kept);
+  CHECK(check.take_differing().empty());
 }
