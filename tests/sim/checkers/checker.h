@@ -100,6 +100,11 @@ struct Evidence {
   }
 };
 
+// An increment after a SET or DEL begins a new total, which replaces the actor's earlier total. The earlier
+// increments therefore stay removed, even if the SET or DEL itself is lost with its region. Another
+// region's SET or DEL is lost only if the increment's region is lost, too.
+bool follows_lost_replacement(const Evidence& e, const KeyState& state);
+
 using Check = Verdict (*)(const Evidence&);
 
 Verdict check_durable(const Evidence& evidence);               // G1

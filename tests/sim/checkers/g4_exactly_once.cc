@@ -27,20 +27,18 @@ void check_brought_back(const Evidence& e, const Judge& judge, Verdict& verdict)
   }
 }
 
-// An increment after a SET or DEL begins a new total, which replaces the actor's earlier total. The earlier
-// increments therefore stay removed, even if the SET or DEL itself is lost with its region.
+}  // namespace
+
 bool follows_lost_replacement(const Evidence& e, const KeyState& state) {
   return std::ranges::any_of(state.adds, [&e](const Update* add) {
     return std::ranges::any_of(e.facts.of_key(add->key), [&](uint32_t index) {
       const Update& other = e.facts.updates()[index];
       const bool replaces = other.kind == UpdateKind::set || other.kind == UpdateKind::del;
-      return replaces && other.region == add->region && index < add->index &&
+      return replaces && (other.region == add->region || e.is_lost(add->region)) && index < add->index &&
              add->started == add->dot.counter && e.exposed(other);
     });
   });
 }
-
-}  // namespace
 
 Verdict check_exactly_once(const Evidence& e) {
   Verdict verdict{"G4 increments"};

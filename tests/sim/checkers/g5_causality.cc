@@ -30,7 +30,7 @@ void check_end(const Evidence& e, const Judge& judge, const Bytes& key, const He
   }
   const KeyState state = judge.state(key, had);
   const auto shown = judge.shown(state);
-  if (shown && held.value != shown)
+  if (shown && held.value != shown && !follows_lost_replacement(e, state))
     verdict.fail(key + " shows '" + held.value.value_or("").substr(0, 20) +
                      "', and the winner of its updates is '" + shown->substr(0, 20) + "'",
                  {key});
