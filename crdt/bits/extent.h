@@ -20,7 +20,8 @@
 namespace atolldb::crdt {
 
 inline constexpr size_t kExtentBytes = 1024;
-// Dumps and the change feed show a string of up to this size whole. Only SETBIT can put it into extents.
+// Dumps and the change feed show a string of up to this size as one value. Such a short string is stored in
+// extents only if a bit command has changed it.
 inline constexpr size_t kWholeStringBytesMax = 4 * kExtentBytes;
 // As in Redis, only a bit field at one of the last offsets may exceed kStringBytesMax.
 inline constexpr uint64_t kStringBytesMax = 512U << 20, kBitmapBytesMax = kStringBytesMax + sizeof(uint64_t);
@@ -40,7 +41,8 @@ struct BitPlane {
 
   // The packed form consists of a mask of the words that are not zero, and of these words.
   Bytes pack() const;
-  // These read any bytes safely. take() removes the packed plane from the front of `bytes`.
+  // take() and unpack() decode the packed form, and tolerate malformed input. take() also removes the decoded
+  // bytes from the front of `bytes`.
   static BitPlane take(BytesView& bytes);
   static BitPlane unpack(BytesView bytes) { return take(bytes); }
 };
@@ -76,7 +78,8 @@ class Extent {
   static Extent decode(BytesView bytes);
 
  private:
-  // The lowest digit of the counts comes first, and is always there. Lane 0 begins as the line's bytes.
+  // Maps each lane to its flip counts, with one plane for each binary digit. The plane of the lowest digit
+  // comes first, and always exists. Lane 0 initially holds the bytes with which the line began.
   std::map<uint64_t, std::vector<BitPlane>> lanes_;
 };
 

@@ -1,7 +1,7 @@
 #pragma once
-// The items of a piece of the kind `extents`. A string's first item has its length in decimal. Each further
-// item is an extent that is not all zeros, as a packed BitPlane. The items are named by their row ids in
-// layer 0.
+// Encodes a string in extents as the items of a Piece, for dumps and restores. The first item holds the
+// string's length in decimal. Each further item holds one extent as a packed BitPlane, and extents of only
+// zeros are omitted. An item's name is the id that its row would have in layer 0.
 
 #include <charconv>
 #include <string>
@@ -56,7 +56,8 @@ inline void append_extent_items(std::vector<PieceItem>& items, uint64_t offset, 
       items.push_back(item_in_slot(slot_at(offset + at), plane.pack()));
 }
 
-// The context item of a put-back says which portion of which string its piece is.
+// A restore sends a large string in several portions. This record tells the receiver to which string a
+// portion belongs, and where in that string's items the portion lies.
 struct SavedPortion {
   Bytes string;  // This is a hash of the string's content, or any other name that no other content has.
   uint64_t items_before = 0;

@@ -47,9 +47,10 @@ BitPlane ExtentSlot::bits(uint64_t length) const {
   return plane;
 }
 
-// The bytes between the reach and the tail were appended, so every extent there must be full. The writer of a
-// lone tail has made sure of that, or has flagged its tail. A tail names only the tails that it replaces, so
-// its row retains a context exactly while an earlier tail is in flight.
+// Computes the string's length. The bytes between the reach and the tail were appended, so the string must
+// end at the first extent there that is not full. The search for such a gap is skipped if the tail has a
+// single writer, that writer has not flagged a possible gap, and no earlier tail is in flight. A tail names
+// only the tails that it replaces, so its row retains a context exactly while an earlier tail is in flight.
 const ExtentBase::Measures& ExtentBase::measures() const {
   if (measures_) return *measures_;
   ExtentSlot tail{kTailSlot};
@@ -86,7 +87,8 @@ uint64_t ExtentBase::first_gap(uint64_t from, uint64_t to) const {
   return std::min(from, to);
 }
 
-// Before format 16, a string can survive a delete through a change, which wins against the deleted changes.
+// Before format 16, a concurrent change can keep a deleted string alive. This function moves the versions
+// that deletes have seen behind the other versions, so that the surviving change wins.
 void ExtentBase::demote_deleted(ExtentSlot& slot) const {
   if (slot.versions.size() < 2) return;
   if (!deletes_) {
@@ -108,7 +110,8 @@ ExtentSlot ExtentBase::slot(uint64_t number) const {
   return merged;
 }
 
-// Walks cannot be nested, so each round reads a few rows of every layer.
+// The store allows only one walk at a time, so the layers cannot be read side by side. Each round therefore
+// reads a few rows of every layer, and then visits the slots that it has read in all layers.
 void ExtentBase::walk(uint64_t first, uint64_t last,
                       const std::function<bool(const ExtentSlot&)>& visit) const {
   constexpr size_t kSlotsReadAtOnceMax = 64;

@@ -1,7 +1,10 @@
 #pragma once
-// Reads the extents of a string without its patches (crdt/rows/extent_ids.h). The common rules merge the
-// rows, and a read then merges the siblings that all layers have in a slot. Extent rows have no expiry times.
-// Competing lines and tails come only from regions that have changed extents directly, before format 16.
+// Reads the *base* of a string: its extents, without its patches (crdt/rows/extent_ids.h defines the terms).
+// Replicas merge extent rows like any other rows, so a slot can have several values in each layer. A read
+// combines those values. Extent rows have no expiry times.
+//
+// A slot has competing lines or tails only if several regions have changed extents directly, before format
+// 16.
 
 #include <functional>
 #include <optional>
@@ -25,8 +28,8 @@ struct ExtentSlot {
     bool is_unseen_change(const DotSet& deleted) const;
   };
   uint64_t number = 0;
-  // There is one version for each line, and the winner comes first. Original bytes give way to a
-  // line that has replaced them.
+  // Holds one version for each line (crdt/bits/extent.h), with the winning version first. The unchanged bytes
+  // of the start value are no version of their own if another line has replaced them.
   std::vector<Version> versions = {};
 
   void add(const RowName& row, const Live& value);
@@ -48,7 +51,7 @@ class ExtentBase {
   bool has_tail() const { return measures().has_tail; }
   // Returns the end of the directly appended bytes.
   uint64_t tail_end() const { return measures().tail_end; }
-  // No folded patch has had a later timestamp.
+  // Returns a timestamp that is at least as late as that of every patch that was folded into the extents.
   Hlc stamp() const { return measures().stamp; }
   // Returns whether the string ends before its winning tail, because appended bytes are missing.
   bool is_cut() const { return measures().is_cut; }

@@ -19,15 +19,17 @@ class LayerCollection {
   LayerCollection(const KeyState& key, const Collectable& allowed, Delta& delta)
       : key_(key), allowed_(allowed), delta_(delta) {}
 
-  // Returns whether a pass through the layer's patches goes on.
+  // Adds the next portion of work on the marked layer to the delta. Returns whether a fold has further
+  // patches to examine.
   bool visit(const LayerMark& mark) {
     const bool has_root = is_rooted(key_, mark.layer);
     const bool is_patched = mark.state == State::patched;
     const bool is_due = mark.state == State::staged
                             ? mark.due_ms <= key_.replica().time()
                             : allowed_.stable.covers(mark.dots) || canary("layer_collected_early");
-    // A missing root may still be in flight, so even a full disk waits for such a layer. It also waits for a
-    // staged layer, because another region may be about to acknowledge that restore.
+    // A full disk normally collects layers early, with two exceptions. A layer without a root waits, because
+    // its root may still be in flight. A staged layer waits in a cluster of several regions, because another
+    // region may be about to acknowledge the restore.
     const bool may_be_restored = mark.state == State::staged && key_.replica().origin().regions > 1 &&
                                  !canary("full_disk_ends_far_restore");
     const bool is_forced = allowed_.is_disk_full && has_root && !is_patched && !may_be_restored;
@@ -39,15 +41,16 @@ class LayerCollection {
     const auto head =
         std::ranges::find_if(shown, [&mark](const Live& l) { return names_layer(l, mark.layer); });
     if (head != shown.end() && has_root) {
-      // An extension of an expired head's TTL would unite two lives of the key, which must not both have been
-      // folded.
+      // No fold runs while the key has an expired head. If another region extends that head's TTL, the
+      // expired string and the new string become one string, and at most one of the two may have been folded.
       if (const ExtentString string(key_, *head); !string.overlay().empty())
         return allowed_.folds && !allowed_.is_disk_full && expired_.empty() && !awaits_delete(string) &&
                fold(*head, string);
       if (is_due) delta_.parts.push_back(mark.removal());
     } else if (is_patched && is_due && mark.items == 0) {
-      // A portion must not overtake the delete, whose dot is unknown. This mark is stable only after the
-      // delete.
+      // A delete has removed the layer's root. The removal of the remaining rows must not reach a region
+      // before that delete, but the delete's dot is unknown. A new mark solves this: once the mark is stable,
+      // every region has the delete.
       LayerMark condemned = mark;
       condemned.items = LayerMark::kCondemned;
       delta_.parts.push_back(condemned.rewritten(delta_.dot()));
@@ -70,7 +73,8 @@ class LayerCollection {
     });
   }
 
-  // A family can have several marks. The cursor belongs to the family that reads show.
+  // Folds each family only once, although several of its layers can have marks. Only the family that reads
+  // show uses the caller's cursor.
   bool fold(const Live& head, const ExtentString& string) {
     const Live* winner = winning_head(key_.string());
     const bool is_shown = winner != nullptr && are_of_one_family(head, *winner);
@@ -90,7 +94,8 @@ class LayerCollection {
       delta_.parts.emplace_back(Part{.name = name}).extra.insert(l.dot);
   }
 
-  // Returns whether a patch stays until it is stable.
+  // Removes the layer's patches that a delete has seen, and moves stable patches that no delete has seen to
+  // `lost`. Returns whether any patch has to stay for now.
   bool remove_patches(uint64_t layer, const DotSet& deleted, bool keeps_bits, LostPatches& lost) {
     bool waits = false;
     const auto remove = [&](Patch&& patch) {
@@ -133,8 +138,9 @@ class LayerCollection {
         delta_.parts.emplace_back(Part{.name = string_row()}).extra.insert(head.dot);
   }
 
-  // The portion journals the changes that no delete has seen. A string that a fence has hidden from its
-  // creation on gets no record.
+  // Removes up to kRowsOfLayerPortion rows of the layer, and journals the changes that no delete has seen.
+  // Nothing is journalled for a string that no read has shown: an unfinished restore, or a string that a
+  // fence has hidden since its creation.
   void remove_portion(LayerMark mark, bool has_root, bool keeps_bits) {
     const bool is_unused = !any_head_names(stored_.live, mark.layer) &&
                            (mark.state == State::staged || mark.state == State::abandoned ||
@@ -152,7 +158,8 @@ class LayerCollection {
       for (const ExtentLoss& loss : losses) loss.journal(delta_, until_ms);
     }
     remove_row(root_row(mark.layer));
-    // Deleted bits would show if the last portion, which removes the record of the deletes, came first.
+    // The portions must apply in order, because the last portion removes the record of the deletes. If that
+    // portion arrived first, the deleted bits would show again.
     for (const DotSet::Entry& previous : mark.dots.entries())
       if (previous.actor == delta_.dot().actor) delta_.after.insert({previous.actor, previous.last()});
     if (left_ == 0) {

@@ -11,7 +11,7 @@ namespace atolldb::crdt {
 namespace {
 
 constexpr size_t kPatchesOfFold = 500, kLostAppendsOfFold = 2'000;
-// A portion ends after it has passed so many patches that have to wait.
+// One call stops after it has skipped this many patches that cannot be folded yet.
 constexpr size_t kPatchesPassedMax = 4'000;
 
 class PatchFold {
@@ -19,7 +19,9 @@ class PatchFold {
   PatchFold(const ExtentString& string, const Collectable& allowed, Delta& delta)
       : string_(string), overlay_(string.overlay()), allowed_(allowed), delta_(delta) {}
 
-  // A cut keeps a loser lost when its winner is folded, also for the appends that are still in flight.
+  // Journals the appends that have lost, and adds a *cut* to each losing run. Once the winning patch is
+  // folded, only the cut shows that the run has lost, which also decides the run's appends that are still in
+  // flight.
   void cut_runs() {
     for (const Overlay::Run& run : overlay_.runs())
       if (run.shown < std::min({run.end, run.cut(), undecided_from_}) && !has_stable_winners(run))
@@ -51,7 +53,8 @@ class PatchFold {
         });
   }
 
-  // Returns whether the pass goes on at the cursor.
+  // Takes the patches other than appends, from the cursor on. Returns true if it has stopped early, and then
+  // stores the next row in the cursor.
   bool take_ranges() {
     const RowId first = allowed_.cursor != nullptr ? std::exchange(*allowed_.cursor, {}) : RowId();
     return !overlay_.visit_ranges_from(first, [this](Patch&& patch) {
@@ -85,7 +88,8 @@ class PatchFold {
     for (const uint64_t layer : string_.rootless_layers())
       if (has_surviving_bits(key, layer))
         renew_mark(key, layer, allowed_.stable, delta_, LayerMark::kDrained);
-    // If a delete races with this fold, the marks have the new extents collected.
+    // A concurrent delete cannot remove the extents that this fold writes. The renewed marks ensure that
+    // those extents are collected later.
     for (const uint64_t layer : base.layers()) renew_mark(key, layer, allowed_.stable, delta_);
   }
 
@@ -102,7 +106,8 @@ class PatchFold {
   bool is_full() const { return taken_.size() >= kPatchesOfFold; }
   bool is_taken(const Patch& patch) const { return taken_.contains({patch.row, patch.dot}); }
 
-  // A loser must not vanish in a region that still lacks the winner.
+  // Returns whether the writes that have displaced the run's appends are stable. If the losing appends were
+  // removed earlier, a region that still lacks the winner would show neither write.
   bool has_stable_winners(const Overlay::Run& run) const {
     const auto is_settled = [&](Patch&& other) {
       return is_stable(other.dot) || (other.is_append() ? other.run == run.number : other.has_seen(run.last));
@@ -155,9 +160,10 @@ class PatchFold {
     return std::ranges::any_of(next_versions, [](const auto& range) { return range.second.second; });
   }
 
-  // Takes the patch's write, or else pushes the writes that have to go first or to become stable. A set bit
-  // takes the concurrent clears along, and a start the equal starts, because they would count without it.
-  // Returns false if the patch has to wait.
+  // Adds all patches of the write to the fold. If other writes must be folded or become stable first, pushes
+  // those writes onto `stack` instead. A set bit is folded together with the concurrent clears of that bit,
+  // and a start together with the equal starts, because those patches would begin to count once the patch was
+  // gone. Returns false if the patch has to wait.
   bool take_or_push(const Patch& patch, std::vector<Patch>& stack) {
     const size_t before = stack.size();
     std::vector<Patch> together{patch};
@@ -212,8 +218,9 @@ class PatchFold {
 
 }  // namespace
 
-// The update that has begun a layer writes its reach, and so does each fold. Once the roots are stable, every
-// delete removes all layers or none, and no further layer with the same start value can arrive.
+// A fold waits until the roots of all layers are stable. From then on, every delete removes all layers or
+// none, and no further layer with the same start value can arrive. A layer's first update and each fold write
+// the layer's reach slot, so the dots in that slot identify the previous fold.
 bool fold_patches(const KeyState& key, const ExtentString& string, const Collectable& allowed, Delta& delta) {
   PatchFold fold(string, allowed, delta);
   DotSet previous;

@@ -10,7 +10,8 @@
 
 namespace atolldb::crdt {
 
-// Appends the parts of one portion to the delta. Returns whether the pass through the patches goes on.
+// Folds a limited number of patches, and appends the resulting parts to the delta. Returns whether the caller
+// should call again to examine further patches.
 bool fold_patches(const KeyState& key, const ExtentString& string, const Collectable& allowed, Delta& delta);
 
 }  // namespace atolldb::crdt

@@ -39,7 +39,8 @@ bool absorb_start_values(std::vector<Live>& siblings) {
 // Each change names only the heads that it replaces, so the row retains a context while a root is in flight.
 bool KeyState::awaits_heads() const { return !clock().covers(string_.row.context); }
 
-// Returns the family in which the bits of a rootless head go on, if they do.
+// A head is *rootless* if a delete has removed the roots of its layers. Bits that were set concurrently with
+// that delete can survive. Returns the family in which reads show those bits, or nothing if reads show none.
 std::optional<uint64_t> KeyState::family_of_survivor(const Live& head) const {
   const auto has_bits = [this](uint64_t layer) { return has_surviving_bits(*this, layer); };
   if (!may_have_patches(head) || std::ranges::none_of(layers_of(head), has_bits)) return std::nullopt;
@@ -52,7 +53,8 @@ std::optional<uint64_t> KeyState::family_of_survivor(const Live& head) const {
   return has_room ? std::optional(of_zeros) : std::nullopt;
 }
 
-// A head without any rows has nothing to wait for, so the next write removes it.
+// Removes the stubs and the rootless heads from the siblings that reads show, except for heads with surviving
+// bits. A rootless head whose layers have no rows is not remembered, so the next write removes that head.
 void KeyState::resolve_heads() {
   std::vector<Live>& siblings = string_.row.live;
   std::ranges::copy_if(siblings, std::back_inserter(stubs_), is_stub);

@@ -25,7 +25,8 @@ Part removal_of_row(const KeyRows& key, const RowName& name) {
   return part;
 }
 
-// A version vector covers the earlier ones, so one record can replace them all.
+// Returns the part that records which updates this delete has seen. The delete's version vector includes
+// those of the earlier records in the row, so the new record may replace them to bound the row's size.
 Part record_of_delete(const KeyRows& key, uint64_t layer, const Dot& dot) {
   Bytes seen;
   Writer writer(seen);
@@ -45,7 +46,9 @@ void drop_layer(const KeyState& key, uint64_t layer, Delta& delta) {
   if (!canary("deleted_bits_return")) delta.parts.push_back(record_of_delete(key, layer, delta.dot()));
 }
 
-// A stub stays while a layer needs it. It also stays with its family, for a conversion that is in flight.
+// Keeps or removes each stub of the key. A stub stays while the root of a remaining layer depends on it. A
+// stub also stays while its family exists, because another region's conversion of the same value may be in
+// flight.
 void settle_stubs(const KeyState& key, const std::vector<Live>& staying, const std::set<uint64_t>& ended,
                   Part& string) {
   if (key.stubs().empty()) return;
@@ -86,7 +89,8 @@ Part LayerMark::rewritten(const Dot& dot) const {
   return part;
 }
 
-// The walk reads the stored rows, because marks look expired.
+// A mark stores its due time as an expiry time, so ordinary reads would hide it. The walk therefore reads the
+// stored rows directly.
 std::vector<LayerMark> marks_of(const KeyRows& key) {
   std::vector<LayerMark> marks;
   const auto visit = [&](BytesView at, BytesView bytes) {
@@ -235,7 +239,8 @@ bool clear_spares_layers(const KeyState& key) {
   return items <= kItemsBesideLayersMax;
 }
 
-// The part of the header has seen nothing, and only says that the update deletes the key.
+// The part for the header row has no context, so it removes no rows. That part only signals that the update
+// deletes the key.
 void clear_beside_layers(const KeyState& key, Delta& delta) {
   bool has_items = false;
   const auto remove_item = [&](BytesView at, BytesView bytes) {
@@ -295,7 +300,8 @@ void retire_layers(const KeyState& key, const Row& string, Delta& delta) {
   unite_parts(delta);
 }
 
-// An update that journals or cuts may reach a replica before the write that has won.
+// An update that journals a loser or cuts a run does not qualify. Such an update can reach a replica before
+// the winning write, and then changes what that replica shows.
 bool only_tidies_layers(const std::vector<Part>& parts) {
   const auto is_quiet = [](const Part& part) {
     return part.name.tag == RowTag::extent && part.name != root_row(slot_in(part.name.id)) &&

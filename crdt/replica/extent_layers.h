@@ -1,9 +1,12 @@
 #pragma once
-// The life of a layer of extents (rule 84 of docs/internals/replication.md).
+// Creates, drops and collects the layers of a string in extents (rule 84 of docs/internals/replication.md).
+// crdt/rows/extent_ids.h defines heads, layers and families.
 //
-// A clear removes a layer like the items of a collection. Any other update that replaces the string removes
-// the layer's root, and records what it has seen. A *mark* puts the key into the expiry index, through which
-// the coordinator folds the layer's patches, or collects the layer.
+// Each layer has a *root* row, which is written together with the start value. A clear removes a layer's rows
+// like the items of a collection. Any other update that replaces the string removes only the root, and
+// records its own version vector. Background work later *collects* (removes) the remaining rows. A layer that
+// needs background work has a *mark* row, which puts the key into the expiry index. When the mark is due, the
+// coordinator folds the layer's patches, or collects the layer.
 //
 // Invariant: extents count only while their layer has its root, and nobody writes a root again. An extent
 // that repeats deleted bytes under a new dot therefore brings nothing back.
@@ -30,8 +33,9 @@ struct LayerMark {
   uint64_t layer = 0;
   State state = State::dropped;
   uint64_t due_ms = kMarkDueAtOnce;
-  // The mark of patches has so many items if its writer has found the layer without a root, and if its writer
-  // has folded surviving bits of that layer.
+  // A mark in the state `patched` uses `items` for one of these two values. kCondemned means that the mark's
+  // writer has found the layer without a root. kDrained means that the mark's writer has folded the bits that
+  // have survived the layer's delete.
   static constexpr uint64_t kCondemned = 1, kDrained = 2;
   uint64_t restore = 0, items = 0;  // A staged layer has so many items of this restore.
   uint64_t content = 0;             // This is the sum of the hashes of those items.
@@ -43,7 +47,8 @@ struct LayerMark {
 
 std::vector<LayerMark> marks_of(const KeyRows& key);
 Part mark_of_patches(const KeyRows& key, uint64_t layer, const Dot& dot);
-// Adds such a mark to a change or a fold. The mark replaces only the `stable` marks and those of its actor.
+// Adds a mark in the state `patched` to the delta of a change or a fold. The new mark replaces only the marks
+// that are `stable`, and the marks that the same actor has written.
 void renew_mark(const KeyRows& key, uint64_t layer, const DotSet& stable, Delta& delta, uint64_t items = 0);
 // Returns the layers that have rows, whether or not they have a head.
 std::vector<uint64_t> stored_layers(const KeyRows& key);
@@ -59,7 +64,8 @@ bool is_rooted(const KeyState& key, uint64_t layer);
 // `string` is the stored string row of the key with this prefix. A walk's visitor may call this function.
 std::vector<Dot> heads_without_root(const Replica& replica, BytesView prefix, const Row& string);
 std::vector<Live> expired_heads(const KeyState& key);
-// A family is that of the empty string plus the hashes of the start value's extents. Zeros add nothing.
+// A family's number is the number of the empty string's family, plus the hashes of the start value's extents.
+// An extent of zeros has the hash 0, so trailing zeros do not change the family.
 uint64_t hash_of_extent(uint64_t slot, const BitPlane& bits);
 uint64_t family_of_value(BytesView value);
 void remove_sibling(const Live& sibling, Part& string);
@@ -78,11 +84,13 @@ void clear_beside_layers(const KeyState& key, Delta& delta);
 void retire_layers(const KeyState& key, const Row& string, Delta& delta);
 
 struct Collectable {
-  // All regions have these updates, and whatever they wrote before they had them has arrived here.
+  // Contains the *stable* updates. Every region has received such an update, and all updates that are
+  // concurrent with it have arrived at this replica.
   const DotSet& stable;
   bool is_disk_full = false;
   bool folds = true;  // This is true in only one region.
-  // A pass through the key's patches goes on at this row. Without a cursor, one call may pass all patches.
+  // Holds the row at which the next call continues to examine the key's patches. If `cursor` is null, one
+  // call may examine all patches.
   RowId* cursor = nullptr;
 };
 struct Collected {
@@ -92,7 +100,7 @@ struct Collected {
 };
 // Folds a portion of the key's patches, or removes a portion of a marked layer that no string needs.
 Collected collect_layers(const Replica& replica, KeyView name, const Dot& dot, const Collectable& allowed);
-// Returns whether the parts are such work, and change no read on any replica.
+// Returns whether the parts only fold or collect a layer, so that they change no read on any replica.
 bool only_tidies_layers(const std::vector<Part>& parts);
 
 }  // namespace atolldb::crdt

@@ -47,8 +47,8 @@ class ExtentLoss {
   JournalRecord record_{.row = RowTag::extent, .type = RowTag::string};
 };
 
-// Collects lost patches. A run, an orphan, and one region's ranges that begin in one extent each share a
-// loss.
+// Groups lost patches into losses. One loss holds all patches of a run, all patches of an orphan, or all
+// ranges of one region that begin in the same extent.
 class LostPatches {
  public:
   // These return false if there is no room for the patch. The last loss is then partial.
@@ -98,7 +98,8 @@ class ExtentLosses {
 
   bool has_any_at(uint64_t place) const;
   std::vector<ExtentLoss> at(uint64_t place) const;
-  // Returns a later place, and skips no loss. One call reads few extents. Nothing: no loss follows.
+  // Returns a later place, such that no loss lies between the two places. The returned place need not have a
+  // loss, because one call reads only a few extents. Returns nothing if no loss follows.
   std::optional<uint64_t> place_after(uint64_t place) const;
   // Adds the places of the lost ranges that overlap the write.
   void add_places_near(const Patch& write, std::set<uint64_t>& places) const;

@@ -50,7 +50,8 @@ class Overlay {
   Fate fate(const Patch& patch) const;
   // Returns the node of a write against which the patch has lost, or 0 if that node is unknown.
   NodeNumber winner_over(const Patch& lost) const;
-  // Returns whether an earlier, equal start stands for the patch.
+  // Returns whether an earlier patch has written the same bytes into the empty string. Only the earliest of
+  // such equal patches counts.
   bool repeats_start(const Patch& patch) const;
   // Removes those holes from a copy whose writes do not count.
   void close_lost_holes(Patch& patch) const;

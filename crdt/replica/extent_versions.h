@@ -2,8 +2,11 @@
 // Bounds the unfolded versions of a range that is written again and again (rule 84 of
 // docs/internals/replication.md). PatchWriter uses one object for each command.
 //
-// If a region's latest versions lose, the version that the winner had seen shows again. The rewriting region
-// cannot know which version that is. It removes its transient versions anyway, and the winner brings a copy.
+// Suppose that one region rewrites a range several times, while another region concurrently overwrites that
+// range and wins. Reads must then show the version that the winning write had seen, wherever that write has
+// not covered it. The rewriting region cannot know which version that is, and removes its intermediate
+// (*transient*) versions anyway. The winning write therefore carries a copy of the transient version that it
+// has seen.
 
 #include <map>
 #include <tuple>

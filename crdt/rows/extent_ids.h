@@ -1,10 +1,15 @@
 #pragma once
 // Names the rows of a string in extents (docs/internals/formats/row.md).
 //
-// The string is a sibling of the string row, its *head*, which holds no bytes. The head decides conflicts
-// with other values, and has the TTL. Every change writes a new head. A head names its *layers*: the rows
-// whose ids begin with the number of a conversion. Heads of the same *family* have begun with the same bytes,
-// and are read as one string. Behind its extents, a layer has the patches of recent changes.
+// A long string is stored in *extents* of 1 KiB, one in each row. The key's string row holds only a *head*: a
+// sibling without the string's bytes. The head has the string's TTL, and competes with concurrent values like
+// any other sibling. Every change writes a new head.
+//
+// A string begins with a *start value*, such as the value of a SET. The rows that derive from one start value
+// form a *layer*, and their ids begin with the layer's number. A head lists its layers. Heads whose start
+// values have the same hash form a *family*, and reads merge a family's layers into one string. In row order,
+// a layer's extents are followed by its *patches*, which hold the changes that are not yet part of the
+// extents.
 //
 // Outside a replica, the rows of all layers appear as layer 0.
 
@@ -17,7 +22,9 @@
 
 namespace atolldb::crdt {
 
-// The rest of a row's id is its *slot*. The string's length is the larger `end` of the first two slots.
+// The first half of a row's id is its layer, and the second half is its *slot*. The first two slots hold no
+// bytes of the string. They record two ends, the *reach* and the *tail*, of which the larger is the string's
+// length.
 inline constexpr uint64_t kReachSlot = 0;  // Writes at an offset raise this end, which merges by its maximum.
 inline constexpr uint64_t kTailSlot = 1;   // APPEND raises this end, and one of concurrent tails wins.
 inline constexpr uint64_t kFirstExtentSlot = 2;
@@ -54,7 +61,8 @@ inline bool is_patch_row(const RowName& row) {
   return row.tag == RowTag::extent && slot_in(row.id) >= kFirstPatchSlot && slot_in(row.id) <= kLastPatchSlot;
 }
 
-// Three rows describe a layer (crdt/replica/extent_layers.h). They come before all extents.
+// Each layer has up to three rows of metadata: its mark, its root, and the record of its deletes
+// (crdt/replica/extent_layers.h). These rows sort before all extents.
 inline constexpr uint64_t kFirstLayer = uint64_t{1} << 63;
 inline RowName mark_row(uint64_t layer) { return extent_row(0, layer); }
 inline RowName root_row(uint64_t layer) { return extent_row(1, layer); }
@@ -63,7 +71,8 @@ inline bool describes_layer(const RowName& row) {
   return row.tag == RowTag::extent && slot_in(row.id) >= kFirstLayer;
 }
 inline bool is_mark_row(const RowName& row) { return describes_layer(row) && layer_in(row.id) == 0; }
-// The second time makes the key's entry in the expiry index wait for the first region.
+// These values are the due times of marks in the expiry index. With kMarkDueInTurn, the other regions leave
+// the work to the topology's first region.
 inline constexpr uint64_t kMarkDueAtOnce = 1, kMarkDueInTurn = 2;
 // Returns whether the value only records that a string has been removed.
 inline bool records_removal(const RowName& row, const Live& value) {
@@ -110,8 +119,9 @@ inline bool may_have_patches(const Live& sibling) {
 }
 // This flag of a head's first byte says that a string of zeros has had a write of more than one bit.
 inline constexpr char kHasWideWrites = 2;
-// A *stub* is what a conversion leaves of a whole value: a head without layers under the value's own dot. No
-// read shows a stub, and it never expires. Whoever removes the value removes the stub.
+// When the first change copies a whole value into extents, it shrinks that value to a *stub*: a head without
+// layers that keeps the value's dot. A concurrent delete of the value therefore removes the stub, which
+// invalidates the copy. No read shows a stub, and a stub never expires.
 inline bool is_stub(const Live& sibling) { return sibling.superseded && sibling.is_head(); }
 inline bool names_layer(const Live& sibling, uint64_t layer) {
   return std::ranges::count(layers_of(sibling), layer) > 0;
