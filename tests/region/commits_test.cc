@@ -265,12 +265,36 @@ TEST_CASE("commits: a script computes a key, it may follow a flush but not prece
 TEST_CASE("commits: a command on all keys precedes a script, the script may compute keys (G14)", "[region]") {
   CommitWorld world;
   const Words script{"EVAL", "return redis.call('incr', KEYS[1] .. 'c')", "1", "{g}k"};
-  const Words before = GENERATE(Words{"GET", "first"}, Words{"SELECT", "0"}, Words{"DEL", "{g}k"});
-  if (before[0] != "SELECT" && GENERATE(false, true)) world.ask(world.client, {"WATCH", "{g}k"});
+  const Words before = GENERATE(Words{"GET", "first"}, Words{"SELECT", "0"}, Words{"DEL", "{g}k"},
+                                Words{"ATOLL.TOKEN", "FAIL"});
+  if (GENERATE(false, true)) world.ask(world.client, {"WATCH", "{g}k"});
   CHECK_THAT(world.exec(world.client, {before, {"DBSIZE"}, script, {"DBSIZE"}}),
              Catch::EndsWith("\r\n:1\r\n:1\r\n:2\r\n"));
   const Words reader{"EVAL_RO", "return redis.call('exists', KEYS[1] .. 'c')", "1", "{g}k"};
   CHECK(world.exec(world.client, {{"SET", "a", "v"}, {"FLUSHDB"}, reader}) == "*3\r\n+OK\r\n+OK\r\n:0\r\n");
+}
+
+TEST_CASE("commits: settings change before an early listing, a failed EXEC leaves none half done",
+          "[region]") {
+  CommitWorld world;
+  resp::Node& node = world.client.node();
+  node.n = 3;
+  node.r = node.w = 2;
+  const bool is_watch_broken = GENERATE(false, true);
+  world.ask(world.client, {"ATOLL.QUORUM", "2", "3"});
+  world.ask(world.client, {"WATCH", "watched"});
+  if (is_watch_broken) world.set(world.coordinator, "watched", "v");
+  CHECK_THAT(world.exec(world.client, {{"SELECT", "1"},
+                                       {"ATOLL.QUORUM", "2", "2"},
+                                       {"KEYS", "*"},
+                                       {"SELECT", "0"},
+                                       {"EVAL", "return redis.call('incr', KEYS[1] .. 'c')", "1", "{g}k"},
+                                       {"SETRANGE", "b", "600000000", "x"},
+                                       {"ATOLL.QUORUM", "2", "3"}}),
+             Catch::Contains(is_watch_broken ? kNullReply : "-TOOLARGE"));
+  CHECK(world.client.session().database == 0);
+  CHECK(world.client.session().w == 3);
+  CHECK(world.ask(world.client, {"EXISTS", "{g}kc"}) == ":0\r\n");
 }
 
 TEST_CASE("commits: the quorums change before a flush, the flush and the commit obey them", "[region]") {

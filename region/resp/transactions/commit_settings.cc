@@ -21,6 +21,28 @@ void Consistency::raise_to(const Consistency& other, const Node& node) {
   if (other.on_behind != region::OnBehind::stale) on_behind = other.on_behind;
 }
 
+SessionSettings::SessionSettings(const Session& session)
+    : database(session.database),
+      consistency(session),
+      seen(session.seen),
+      continued(session.continued),
+      has_lost_history(session.has_lost_history) {}
+
+void SessionSettings::apply_to(Session& session) const {
+  session.database = database;
+  consistency.apply_to(session);
+  session.seen = seen;
+  session.continued = continued;
+  session.has_lost_history = has_lost_history;
+}
+
+// ATOLL.TOKEN without arguments only reads the session's token.
+bool changes_settings(const QueuedCommand& queued) {
+  const Control control = queued.command->control;
+  return control == Control::select ||
+         (sets_consistency(*queued.command) && (control != Control::token || queued.words.size() > 1));
+}
+
 namespace {
 
 // Runs the commands that set the consistency on a scratch session, and gives their tokens to the real
@@ -71,18 +93,13 @@ std::optional<Protocol> protocol_chosen_by(const QueuedCommand& queued) {
 Routine with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
                                 const Step& step, Consistency initial, Routine commit) {
   Session& session = *c.session;
-  const Consistency before(session);
-  region::Seen seen = session.seen;
-  const bool continued = session.continued, has_lost_history = session.has_lost_history;
+  SessionSettings before(session);
   anticipate_settings(c, node, plan, step, initial).apply_to(session);
   while (commit.proceed()) co_await std::suspend_always();
-  before.apply_to(session);
   // The session keeps only the timestamp of the commit itself.
   for (const region::SeenIn& own : session.seen)
-    if (own.region == node.region_id) region::join(seen, own);
-  session.seen = std::move(seen);
-  session.continued = continued;
-  session.has_lost_history = has_lost_history;
+    if (own.region == node.region_id) region::join(before.seen, own);
+  before.apply_to(session);
 }
 
 }  // namespace atolldb::resp

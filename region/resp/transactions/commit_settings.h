@@ -3,8 +3,8 @@
 // commands on keys (rule 24, "Transactions and watches", in docs/internals/replication/transactions.md).
 //
 // Such a command runs after the commit, so a refused transaction leaves the connection's settings alone. The
-// commit anticipates its effect on the later commands. Only a flush that runs before the commit takes the
-// earlier settings of the consistency along.
+// commit anticipates its effect on the later commands. Only a command on all keys that runs before the commit
+// takes the earlier changes of the database and of the consistency along.
 
 #include <optional>
 
@@ -20,6 +20,9 @@ inline bool sets_consistency(const Command& command) {
   return command.control == Control::token || command.has(Command::kSetsQuorum);
 }
 
+// Returns whether the command changes the database, the quorums or the session token of later commands.
+bool changes_settings(const QueuedCommand& queued);
+
 // A session's quorums, and what the session does at a node that is behind its token.
 struct Consistency {
   uint8_t r, w;
@@ -28,6 +31,17 @@ struct Consistency {
   explicit Consistency(const Session& session) : r(session.r), w(session.w), on_behind(session.on_behind) {}
   void apply_to(Session& session) const;
   void raise_to(const Consistency& other, const Node& node);
+};
+
+// A copy of everything in a session that changes_settings() concerns.
+struct SessionSettings {
+  uint8_t database;
+  Consistency consistency;
+  region::Seen seen;
+  bool continued, has_lost_history;
+
+  explicit SessionSettings(const Session& session);
+  void apply_to(Session& session) const;
 };
 
 // Runs `commit`, the routine of `step`, with the strictest settings that apply to any of the step's commands.

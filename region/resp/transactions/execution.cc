@@ -48,7 +48,9 @@ bool may_pass_next_time(const LockedGroups& locked) {
 
 Execution::Execution(Session& session, const Node& node)
     : Execution(std::move(session.queued), std::exchange(session.watched, {}), false,
-                node.takes_transactions(), session, node) {}
+                node.takes_transactions(), session, node) {
+  session_ = &session;
+}
 
 Execution::Execution(std::shared_ptr<const Transaction> lone, const Session& session, const Node& node,
                      bool is_atomic)
@@ -158,6 +160,7 @@ const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
   running_ = std::move(steps_.front());
   steps_.pop_front();
   is_running_ = true;
+  if (running_.is_early && !before_early_steps_) before_early_steps_.emplace(*session_);
   if (running_.split_by != nullptr) node_.note_split(running_.split_by->name);
   if (running_.kind != Step::Kind::command) return nullptr;
   if (running_.groups.empty() || !(needs_coroutine || replies_must_wait(running_.groups.front())))
@@ -173,10 +176,10 @@ Routine Execution::routine(Conversation& conversation) {
   if (running_.kind == Step::Kind::fetch) return fetch_replies(conversation);
   if (running_.kind == Step::Kind::publish) return publish_messages(conversation);
   Routine commit = running_.kind == Step::Kind::group ? run_group(conversation) : run_groups(conversation);
-  const std::optional<Consistency> at_trial = std::exchange(at_trial_, std::nullopt);
   if (running_.settings.empty()) return commit;
-  return with_strictest_settings(conversation, node_, plan_, running_,
-                                 at_trial.value_or(Consistency(*conversation.session)), std::move(commit));
+  const Consistency initial =
+      before_early_steps_ ? before_early_steps_->consistency : Consistency(*conversation.session);
+  return with_strictest_settings(conversation, node_, plan_, running_, initial, std::move(commit));
 }
 
 // A barrier may precede the check of the watched keys, so it must not rule out the null reply.
@@ -185,7 +188,7 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
     const QueuedCommand& queued = transaction_->commands()[running_.command];
     const bool changes = may_change_something(*queued.command) &&
                          (watched_.tokens.empty() || has_checked_watches_ || flushes_keys(queued));
-    has_selected_ = has_selected_ || queued.command->control == Control::select;
+    has_changed_settings_ = has_changed_settings_ || changes_settings(queued);
     if (is_config_set(queued) && reply.outcome().code != ErrorCode::none)
       stop(Failure(reply));
     else
@@ -194,6 +197,11 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
     replies_.set({running_.command}, std::move(reply));
   }
   if (running_.checks_watches) has_checked_watches_ = std::ranges::none_of(steps_, &Step::checks_watches);
+  if (watch_failed_ && before_early_steps_) {
+    before_early_steps_->apply_to(*session_);
+    has_changed_settings_ = false;
+  }
+  if (!running_.groups.empty()) before_early_steps_.reset();
   is_running_ = false;
   if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
   if (!watch_failed_ && !is_stopped()) return;
@@ -227,14 +235,14 @@ Failure Execution::error_of_skipped() const {
   return Failure("EXECABORT not begun, because one before it was not carried out: " + stopped_by_.text);
 }
 
-// Gives an error to each command that has not begun. If one SELECT has run, all do, because the connection
-// would otherwise stay in a database that its client does not expect.
+// Gives an error to each command that has not begun. If one change of the settings has run, all do, because
+// the connection would otherwise keep a database or a quorum that its client does not expect.
 void Execution::skip_steps() {
   const auto reply = std::make_shared<const Bytes>(error_of_skipped().reply().joined());
   for (const Step& step : std::exchange(steps_, {})) {
     if (step.kind == Step::Kind::trial) continue;
-    if (has_selected_ && step.kind == Step::Kind::command &&
-        plan_.commands()[step.command].command->control == Control::select) {
+    if (has_changed_settings_ && step.kind == Step::Kind::command &&
+        changes_settings(plan_.commands()[step.command])) {
       steps_.push_back(step);
       continue;
     }
@@ -401,7 +409,6 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
 
 // Commands on siblings that need several updates are no refusal, because the commit will split them.
 Routine Execution::run_trial(Conversation& c) {
-  at_trial_.emplace(*c.session);
   std::optional<LockedGroups> locked;
   for (Routine trial = commit_groups(c, locked, false); trial.proceed();) co_await std::suspend_always();
   watch_failed_ = locked->has_failed_watch;

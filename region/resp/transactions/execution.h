@@ -30,7 +30,7 @@ namespace atolldb::resp {
 
 class Execution {
  public:
-  // Takes the session's queued commands and watched keys. `node` outlives the execution.
+  // Takes the session's queued commands and watched keys. Both arguments outlive the execution.
   Execution(Session& session, const Node& node);
   // Makes the first attempt of a command outside MULTI. The session's watched keys are not affected. Unless
   // `is_atomic` is set, the command runs as its ordinary coroutine.
@@ -124,13 +124,16 @@ class Execution {
   std::multimap<uint32_t, GroupReplies> incomplete_;
   Bytes name_;  // The parts of a split group keep their keys locked under this name.
   std::optional<KeyView> woken_for_;
-  std::optional<Consistency> at_trial_;  // Settings may run between a trial and its commit.
+  Session* session_ = nullptr;  // This is null for a lone command and for a shared commit.
+  // The session had these settings before the early steps of the next commit. A null reply restores them.
+  std::optional<SessionSettings> before_early_steps_;
   int attempt_ = 1;
   bool retries_commit_;       // A commit across groups that has failed with BUSY is repeated within its step.
   bool may_share_ = true;     // Such a commit may be shared with other connections.
   bool any_done_ = false;     // A command was executed, or may have been.
   bool has_changed_ = false;  // A command may have changed something, so the reply cannot be null.
-  bool has_checked_watches_ = false, watch_failed_ = false, has_selected_ = false, has_skipped_ = false;
+  bool has_checked_watches_ = false, watch_failed_ = false, has_skipped_ = false;
+  bool has_changed_settings_ = false;
   Failure stopped_by_;  // the error of the first step that was not executed
   bool has_head_ = false, is_written_ = false, awaits_tick_ = false;
 };

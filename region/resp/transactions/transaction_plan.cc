@@ -40,12 +40,6 @@ bool may_compute_keys(const QueuedCommand& queued) {
 
 bool is_walk(const QueuedCommand& queued) { return lists_keys(*queued.command) || flushes_keys(queued); }
 
-// ATOLL.TOKEN without arguments only reads the session's token.
-bool changes_consistency(const QueuedCommand& queued) {
-  return sets_consistency(*queued.command) &&
-         (queued.command->control != Control::token || queued.words.size() > 1);
-}
-
 // Returns whether commands on keys must not be moved past this command without keys.
 bool is_barrier(const Command& command) {
   return looks_at_all_keys(command) && writes_keys(command) &&
@@ -72,7 +66,6 @@ class Planner {
     for (uint32_t index = 0; index < commands_.size(); ++index) {
       const Command& command = *commands_[index].command;
       selects_ = selects_ || command.control == Control::select;
-      sets_consistency_ = sets_consistency_ || changes_consistency(commands_[index]);
       if (writes_keys(command) && !command.keys.empty()) last_write_ = index;
       if (!first_computing_ && computes_in_spread_database(index)) first_computing_ = index;
       if (!command.has(Command::kScript)) continue;
@@ -147,8 +140,8 @@ class Planner {
       std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_));
     else if (flushes_keys(queued) && (index < last_write_ || precedes_computing))
       put_flush_first(index);
-    else if (lists_keys(*queued.command) && precedes_computing && may_list_first())
-      early_walks_end_ = index + 1;
+    else if (lists_keys(*queued.command) && precedes_computing)
+      early_walks_end_ = index + 1;  // The later commands may then compute their keys (confine()).
     // A refused commit must not leave the connection in another database.
     const bool may_precede = is_leading && following_.empty() && queued.command->control != Control::select;
     (must_precede || loads || may_precede ? steps_ : following_).push_back(std::move(step));
@@ -173,14 +166,9 @@ class Planner {
     }
   }
 
-  // A listing before the commit lets later commands compute their keys (confine()). No trial precedes that
-  // listing, so it must not take along a change of the connection that the commit has yet to allow.
-  bool may_list_first() const { return !sets_consistency_ && !(selects_ && has_watches_left_); }
-
   bool is_early(const Step& step) const {
     const QueuedCommand& queued = commands_[step.command];
-    return step.command < early_walks_end_ &&
-           (is_walk(queued) || queued.command->control == Control::select || changes_consistency(queued));
+    return step.command < early_walks_end_ && (is_walk(queued) || changes_settings(queued));
   }
 
   bool computes_in_spread_database(uint32_t index) const {
@@ -264,6 +252,7 @@ class Planner {
     commit_.split_by = barrier_;
     const auto late = std::stable_partition(following_.begin(), following_.end(),
                                             [this](const Step& step) { return is_early(step); });
+    std::for_each(following_.begin(), late, [](Step& step) { step.is_early = true; });
     std::move(following_.begin(), late, std::back_inserter(steps_));
     if (!groups.empty()) steps_.push_back(std::move(commit_));
     std::move(late, following_.end(), std::back_inserter(steps_));
@@ -407,7 +396,7 @@ class Planner {
   uint32_t first_script_ = UINT32_MAX, first_digest_ = UINT32_MAX, last_script_ = 0, last_write_ = 0;
   uint32_t last_on_keys_ = 0;                // This is the latest command on keys so far.
   std::optional<uint32_t> first_computing_;  // the first command that may compute keys in a spread database
-  bool selects_ = false, sets_consistency_ = false, checks_watches_early_ = false;
+  bool selects_ = false, checks_watches_early_ = false;
   bool has_watches_left_;  // The next commit checks the watched keys.
   std::deque<Step> steps_;
   // These describe the commands since the last barrier that has ended a commit.

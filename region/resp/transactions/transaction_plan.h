@@ -71,6 +71,7 @@ struct Step {
   std::vector<uint32_t> settings = {};  // These later steps set the consistency of some of the commands.
   bool checks_watches = false;
   bool is_barrier = false;
+  bool is_early = false;  // The step was moved before its commit, together with a command on all keys.
   // The command that has forced the transaction's commands on keys into several commits, or nullptr.
   const Command* split_by = nullptr;
   std::vector<KeyView> left_out = {};  // The keys that this command on all keys leaves to their groups.
