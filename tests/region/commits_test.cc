@@ -283,18 +283,59 @@ TEST_CASE("commits: settings change before an early listing, a failed EXEC leave
   const bool is_watch_broken = GENERATE(false, true);
   world.ask(world.client, {"ATOLL.QUORUM", "2", "3"});
   world.ask(world.client, {"WATCH", "watched"});
+  world.ask(world.client, {"SELECT", "1"});
   if (is_watch_broken) world.set(world.coordinator, "watched", "v");
-  CHECK_THAT(world.exec(world.client, {{"SELECT", "1"},
+  CHECK_THAT(world.exec(world.client, {{"SELECT", "0"},
                                        {"ATOLL.QUORUM", "2", "2"},
                                        {"KEYS", "*"},
-                                       {"SELECT", "0"},
                                        {"EVAL", "return redis.call('incr', KEYS[1] .. 'c')", "1", "{g}k"},
                                        {"SETRANGE", "b", "600000000", "x"},
+                                       {"SELECT", "1"},
                                        {"ATOLL.QUORUM", "2", "3"}}),
              Catch::Contains(is_watch_broken ? kNullReply : "-TOOLARGE"));
-  CHECK(world.client.session().database == 0);
+  CHECK(world.client.session().database == 1);
   CHECK(world.client.session().w == 3);
-  CHECK(world.ask(world.client, {"EXISTS", "{g}kc"}) == ":0\r\n");
+  CHECK(world.ask(world.rival, {"EXISTS", "{g}kc"}) == ":0\r\n");
+}
+
+TEST_CASE("commits: only reads precede a listing, they may compute keys", "[region]") {
+  CommitWorld world;
+  world.ask(world.client, {"SET", "{g}kc", "v"});
+  const Words reader{"EVAL_RO", "return redis.call('get', KEYS[1] .. 'c')", "1", "{g}k"};
+  CHECK(world.exec(world.client, {reader, {"DBSIZE"}, {"SET", "{g}x", "1"}, {"DBSIZE"}}) ==
+        "*4\r\n$1\r\nv\r\n:2\r\n+OK\r\n:3\r\n");
+}
+
+TEST_CASE("commits: a quorum is lowered ahead of a commit, earlier commands keep theirs", "[region]") {
+  CommitWorld world;
+  resp::Node& node = world.client.node();
+  node.n = 3;
+  node.r = node.w = 2;
+  world.ask(world.client, {"ATOLL.QUORUM", "2", "3"});
+  std::vector<int> quorums;
+  world.client.on_request = [&](const Request& request) {
+    if (request.key.bytes() == "a") quorums.push_back(request.w);
+  };
+  world.exec(world.client, {{"SET", "a", "1"},
+                            {"ATOLL.QUORUM", "2", "2"},
+                            {"DBSIZE"},
+                            {"ATOLL.CONFLICTS"},
+                            {"EVAL", "return 1", "1", "b"}});
+  REQUIRE(!quorums.empty());
+  CHECK(quorums.back() == 3);
+}
+
+TEST_CASE("commits: a watched key changes during a barrier, the connection keeps its database", "[region]") {
+  CommitWorld world;
+  world.ask(world.client, {"WATCH", "watched"});
+  bool has_changed = false;
+  world.client.on_request = [&](const Request&) {
+    if (world.client.session().database == 2 && !std::exchange(has_changed, true))
+      world.set(world.coordinator, "watched", "v");
+  };
+  CHECK(world.exec(world.client,
+                   {{"SELECT", "2"}, {"ATOLL.CONFLICTS"}, {"SET", "a", "1"}, {"SELECT", "1"}}) == kNullReply);
+  CHECK(world.client.session().database == 0);
 }
 
 TEST_CASE("commits: the quorums change before a flush, the flush and the commit obey them", "[region]") {

@@ -36,11 +36,12 @@ void SessionSettings::apply_to(Session& session) const {
   session.has_lost_history = has_lost_history;
 }
 
-// ATOLL.TOKEN without arguments only reads the session's token.
+// ATOLL.TOKEN BEHIND, and the commands without arguments, only read the session.
 bool changes_settings(const QueuedCommand& queued) {
   const Control control = queued.command->control;
-  return control == Control::select ||
-         (sets_consistency(*queued.command) && (control != Control::token || queued.words.size() > 1));
+  if (queued.words.size() == 1 || (control == Control::token && equals(queued.words[1], "behind")))
+    return false;
+  return control == Control::select || sets_consistency(*queued.command);
 }
 
 namespace {

@@ -163,6 +163,8 @@ const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
   if (running_.is_early && !before_early_steps_) before_early_steps_.emplace(*session_);
   if (running_.split_by != nullptr) node_.note_split(running_.split_by->name);
   if (running_.kind != Step::Kind::command) return nullptr;
+  if (session_ != nullptr && !settings_at_exec_ && changes_settings(plan_.commands()[running_.command]))
+    settings_at_exec_.emplace(*session_);
   if (running_.groups.empty() || !(needs_coroutine || replies_must_wait(running_.groups.front())))
     return &transaction_->commands()[running_.command];
   running_.kind = Step::Kind::group;
@@ -171,14 +173,14 @@ const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
 
 Routine Execution::routine(Conversation& conversation) {
   conversation.names_databases = true;
-  if (running_.kind == Step::Kind::trial) return run_trial(conversation);
   if (running_.kind == Step::Kind::probe) return probe_scripts(conversation);
   if (running_.kind == Step::Kind::fetch) return fetch_replies(conversation);
   if (running_.kind == Step::Kind::publish) return publish_messages(conversation);
-  Routine commit = running_.kind == Step::Kind::group ? run_group(conversation) : run_groups(conversation);
+  Routine commit = running_.kind == Step::Kind::trial   ? run_trial(conversation)
+                   : running_.kind == Step::Kind::group ? run_group(conversation)
+                                                        : run_groups(conversation);
   if (running_.settings.empty()) return commit;
-  const Consistency initial =
-      before_early_steps_ ? before_early_steps_->consistency : Consistency(*conversation.session);
+  const Consistency initial = before_early_steps_.value_or(Consistency(*conversation.session));
   return with_strictest_settings(conversation, node_, plan_, running_, initial, std::move(commit));
 }
 
@@ -188,7 +190,6 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
     const QueuedCommand& queued = transaction_->commands()[running_.command];
     const bool changes = may_change_something(*queued.command) &&
                          (watched_.tokens.empty() || has_checked_watches_ || flushes_keys(queued));
-    has_changed_settings_ = has_changed_settings_ || changes_settings(queued);
     if (is_config_set(queued) && reply.outcome().code != ErrorCode::none)
       stop(Failure(reply));
     else
@@ -197,10 +198,7 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
     replies_.set({running_.command}, std::move(reply));
   }
   if (running_.checks_watches) has_checked_watches_ = std::ranges::none_of(steps_, &Step::checks_watches);
-  if (watch_failed_ && before_early_steps_) {
-    before_early_steps_->apply_to(*session_);
-    has_changed_settings_ = false;
-  }
+  if (watch_failed_ && settings_at_exec_) std::exchange(settings_at_exec_, {})->apply_to(*session_);
   if (!running_.groups.empty()) before_early_steps_.reset();
   is_running_ = false;
   if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
@@ -241,7 +239,7 @@ void Execution::skip_steps() {
   const auto reply = std::make_shared<const Bytes>(error_of_skipped().reply().joined());
   for (const Step& step : std::exchange(steps_, {})) {
     if (step.kind == Step::Kind::trial) continue;
-    if (has_changed_settings_ && step.kind == Step::Kind::command &&
+    if (settings_at_exec_ && step.kind == Step::Kind::command &&
         changes_settings(plan_.commands()[step.command])) {
       steps_.push_back(step);
       continue;

@@ -125,15 +125,15 @@ class Execution {
   Bytes name_;  // The parts of a split group keep their keys locked under this name.
   std::optional<KeyView> woken_for_;
   Session* session_ = nullptr;  // This is null for a lone command and for a shared commit.
-  // The session had these settings before the early steps of the next commit. A null reply restores them.
-  std::optional<SessionSettings> before_early_steps_;
+  // This is set once a step has changed the session's settings. A null reply restores these earlier settings.
+  std::optional<SessionSettings> settings_at_exec_;
+  std::optional<Consistency> before_early_steps_;  // The next commit anticipates its settings from here.
   int attempt_ = 1;
   bool retries_commit_;       // A commit across groups that has failed with BUSY is repeated within its step.
   bool may_share_ = true;     // Such a commit may be shared with other connections.
   bool any_done_ = false;     // A command was executed, or may have been.
   bool has_changed_ = false;  // A command may have changed something, so the reply cannot be null.
   bool has_checked_watches_ = false, watch_failed_ = false, has_skipped_ = false;
-  bool has_changed_settings_ = false;
   Failure stopped_by_;  // the error of the first step that was not executed
   bool has_head_ = false, is_written_ = false, awaits_tick_ = false;
 };

@@ -66,6 +66,7 @@ class Planner {
     for (uint32_t index = 0; index < commands_.size(); ++index) {
       const Command& command = *commands_[index].command;
       selects_ = selects_ || command.control == Control::select;
+      if (writes_keys(command)) first_write_ = std::min(first_write_, index);
       if (writes_keys(command) && !command.keys.empty()) last_write_ = index;
       if (!first_computing_ && computes_in_spread_database(index)) first_computing_ = index;
       if (!command.has(Command::kScript)) continue;
@@ -136,12 +137,13 @@ class Planner {
       check_watches_early();
     const bool is_leading = !has_watches_left_ && commit_.groups.empty();
     const bool precedes_computing = first_computing_ && index < *first_computing_;
+    const bool precedes_writes = index < std::min(first_write_, last_write_);
     if (step.is_barrier || (flushes_keys(queued) && is_leading))
       std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_));
     else if (flushes_keys(queued) && (index < last_write_ || precedes_computing))
       put_flush_first(index);
-    else if (lists_keys(*queued.command) && precedes_computing)
-      early_walks_end_ = index + 1;  // The later commands may then compute their keys (confine()).
+    else if (lists_keys(*queued.command) && (precedes_computing || (first_computing_ && precedes_writes)))
+      early_walks_end_ = index + 1;  // The other commands may then compute their keys (confine()).
     // A refused commit must not leave the connection in another database.
     const bool may_precede = is_leading && following_.empty() && queued.command->control != Control::select;
     (must_precede || loads || may_precede ? steps_ : following_).push_back(std::move(step));
@@ -155,6 +157,7 @@ class Planner {
     Step& trial = steps_.emplace_back(commit_);
     trial.kind = Step::Kind::trial;
     trial.checks_watches = has_watches_left_;
+    trial.settings = settings_before(index);
     sort_by_name(trial.groups);
     for (GroupCommands& group : trial.groups) {
       if (group.pieces.empty() || is_elsewhere(index, group)) continue;
@@ -168,7 +171,8 @@ class Planner {
 
   bool is_early(const Step& step) const {
     const QueuedCommand& queued = commands_[step.command];
-    return step.command < early_walks_end_ && (is_walk(queued) || changes_settings(queued));
+    return step.command < early_walks_end_ &&
+           (is_walk(queued) || changes_settings(queued) || queued.command->has(Command::kSetsQuorum));
   }
 
   bool computes_in_spread_database(uint32_t index) const {
@@ -186,11 +190,20 @@ class Planner {
                       [this](const GroupCommands& one) { return plan_.group_of(one.key); });
   }
 
-  // Finds the commands behind the commit that change how some of its commands run.
+  std::vector<uint32_t> settings_before(uint32_t end) const {
+    std::vector<uint32_t> settings;
+    for (const Step& step : following_)
+      if (step.command < end && sets_consistency(*commands_[step.command].command))
+        settings.push_back(step.command);
+    return settings;
+  }
+
+  // Finds the commands that change how some of the commit's commands run. An early step does so even if it
+  // follows all of them.
   void note_settings() {
+    commit_.settings = settings_before(std::max(last_on_keys_, early_walks_end_));
     for (const Step& step : following_) {
       if (step.command >= last_on_keys_) break;
-      if (sets_consistency(*commands_[step.command].command)) commit_.settings.push_back(step.command);
       if (protocol_chosen_by(commands_[step.command])) commit_.combining.push_back(step.command);
     }
     std::ranges::sort(commit_.combining);
@@ -307,23 +320,28 @@ class Planner {
 
   // Most walks run after the commit. The group therefore deletes its own keys for each flush before its last
   // command, and answers for its keys in each listing before its last write. Of the walks that run before the
-  // commit, it takes over those behind its first command or its watch.
+  // commit, it takes over the flushes behind its first command or its watch, and the listings behind its
+  // first write.
   void pass_walks(GroupCommands& group) {
     if (following_.empty()) return;
     const size_t commands = group.pieces.size();
     const bool is_watched = commit_.checks_watches && !plan_.watched_in_group_of(group.key).empty();
     const uint32_t first = is_watched ? 0 : group.pieces.front().command;
     const uint32_t last = commands == 0 ? 0 : group.pieces.back().command;
-    uint32_t last_write = 0;
+    uint32_t first_write = UINT32_MAX, last_write = 0;
     for (const Piece& piece : group.pieces)
-      if (writes_keys(*commands_[piece.command].command)) last_write = piece.command;
+      if (writes_keys(*commands_[piece.command].command)) {
+        first_write = std::min(first_write, piece.command);
+        last_write = piece.command;
+      }
     for (const bool flushes : {true, false})
       for (Step* walk : walks()) {
         if (walk->command >= std::max(early_walks_end_, flushes ? last : last_write) || refusal_) break;
-        if (walk->command < std::min(early_walks_end_, first)) continue;
+        if (walk->command < std::min(early_walks_end_, flushes ? first : first_write)) continue;
         if (lists_keys(*commands_[walk->command].command) == flushes) continue;
         if (!leave_out(group, *walk, group.pieces.size() > commands) || !flushes) continue;
         group.writes = true;
+        first_write = std::min(first_write, walk->command);
         last_write = std::max(last_write, walk->command);
       }
     if (group.pieces.size() == commands) return;
@@ -394,6 +412,7 @@ class Planner {
   const std::vector<QueuedCommand>& commands_;
   // These are the indexes of the first script and EVALSHA, and of the last script and write on keys.
   uint32_t first_script_ = UINT32_MAX, first_digest_ = UINT32_MAX, last_script_ = 0, last_write_ = 0;
+  uint32_t first_write_ = UINT32_MAX;        // This write may be a flush.
   uint32_t last_on_keys_ = 0;                // This is the latest command on keys so far.
   std::optional<uint32_t> first_computing_;  // the first command that may compute keys in a spread database
   bool selects_ = false, checks_watches_early_ = false;
