@@ -30,7 +30,8 @@ from cluster import Cluster, insist, wait_until  # The module servers has added 
 FACTOR, SHARE_MIN, RECOVERY_SECONDS, PROMPT_SECONDS, CONNECTIONS_MAX = 4, 0.8, 5, 0.25, 9000
 REFUSAL_SECONDS_MAX = 6  # In a pipeline, a refusal also waits for the replies to the earlier commands.
 REFUSAL_MEDIAN_SECONDS_MAX, TIMEOUT_SECONDS = 4.5, 5
-BACKLOG_SECONDS = 9  # The clients have enough connections for this backlog.
+# Each offered request occupies its connection until it is answered, which can take almost the whole timeout.
+BACKLOG_SECONDS = FACTOR * TIMEOUT_SECONDS
 ONSET_SECONDS = 7  # A node begins to refuse requests within this time.
 Outcomes = Dict[str, Dict[str, float]]
 NEVER = {"count": 0, "median_s": float("inf"), "longest_s": float("inf")}
@@ -47,7 +48,7 @@ class Workload(NamedTuple):
 
 
 WORKLOADS = {
-    "small": Workload("Writes of 100 bytes", 100, 50_000, 4, 64, 16),
+    "small": Workload("Writes of 100 bytes", 100, 50_000, 4, 32, 8),
     "large": Workload("Writes of 150 KB", 150_000, 500, 1, 8, 200),
     "reads": Workload("Reads of 8 MB", 8_000_000, 8, 1, 2, 0, reads=True),
 }
