@@ -45,7 +45,8 @@ BACKUP_METRICS = "backup.prom"
 THROTTLED_REGION, RESTARTED_NODE = "us", "ap-3"
 THROTTLED_SHARE = 0.4  # The throttled link carries this share of the bytes that the steady load needs.
 # With their default sizes, these buffers would take most of the run to fill, which would look like growth.
-MEMTABLE_BYTES, FEED_BYTES = 8 * MIB, 8 * MIB
+# A full feed gives each partition an equal share, which must hold several seconds of the cache's writes for the backup.
+MEMTABLE_BYTES, FEED_BYTES = 8 * MIB, 32 * MIB
 
 
 def isolate() -> None:
