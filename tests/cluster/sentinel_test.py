@@ -20,6 +20,8 @@ from redis_server import RedisServer, Reference
 from resp_client import Client
 
 SERVED_AGAIN_SECONDS = 3
+# The first elections can move a primary, and so can the handovers 3 s after the start of a node.
+SETTLED_SECONDS = 5
 
 
 def fields(instance):
@@ -43,13 +45,16 @@ class SentinelTest(ClusterTest):
         return self.enterContext(self.connect(node, self.cluster.sentinel_port(node)))
 
     def primary(self, name, dead=()):
-        """Waits until all live nodes offer themselves and name the same primary, and returns that node."""
+        """Waits until all live nodes have settled, offer themselves and name the same primary, and returns that node."""
         ports = set()
 
         def agree():
             ports.clear()
             for node in live:
                 with self.connect(node) as client:
+                    # INFO hides the uptime from users with few rights.
+                    if not self.login and int(info(client, "server")["uptime_in_seconds"]) < SETTLED_SECONDS:
+                        return False
                     others = [fields(one)["flags"] for one in client.call("SENTINEL", "SENTINELS", name)]
                     if others.count("sentinel") != len(live) - 1 or \
                             not str(client.call("SENTINEL", "CKQUORUM", name)).startswith("OK"):
