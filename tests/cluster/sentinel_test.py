@@ -45,7 +45,7 @@ class SentinelTest(ClusterTest):
         return self.enterContext(self.connect(node, self.cluster.sentinel_port(node)))
 
     def primary(self, name, dead=()):
-        """Waits until all live nodes have settled, offer themselves and name the same primary, and returns that node."""
+        """Returns the primary once all live nodes have settled, offer themselves, and name that node."""
         ports = set()
 
         def agree():
