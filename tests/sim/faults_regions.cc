@@ -152,11 +152,14 @@ bool Faults::give_up_region(const PlannedFault& fault) {
 }
 
 // Beside stewards, the operator needs a majority in each remaining region, and tries again until there is
-// one.
+// one. As the manual requires, the operator also names the regions that have been lost meanwhile.
 void Faults::insist_on_giving_up(uint32_t region, uint64_t dice) {
   topology::Topology file = world_.revision().target();
-  vacate(file, id_of(region));
-  if (!world_.has_region(region) || world_.apply(file, dice, {id_of(region)})) return follow_steps();
+  std::vector<RegionId> dead;
+  for (uint32_t other = 0; other < world_.options().regions; ++other)
+    if (lost_[other] && world_.has_region(other)) dead.push_back(id_of(other));
+  for (const RegionId id : dead) vacate(file, id);
+  if (!world_.has_region(region) || world_.apply(file, dice, dead)) return follow_steps();
   if (!world_.options().nodes_propose() || world_.now() > plan_.ends + kGivenUpWithin)
     wrong_step_ = "the dead region r" + std::to_string(region) + " cannot be given up";
   else
