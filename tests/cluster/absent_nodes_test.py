@@ -13,7 +13,8 @@ def info(port, name):
 
 class AbsentNodes(ClusterTest):
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(regions="eu", partitions=16, room_for=1))
+        # Each node must own slots. The ring's seed is random, and with 16 partitions one seed in 200 leaves a node out.
+        self.cluster = self.enterContext(Cluster(regions="eu", partitions=48, room_for=1))
         self.ports = [self.cluster.cluster_port(node) for node in self.cluster.names()]
         self.await_owners(self.ports)
 
