@@ -215,7 +215,7 @@ class Libraries(ClusterTest):
         self.finish_counting(killed)
 
     def test_a_node_is_replaced(self):
-        self.start(partitions=32)
+        self.start(partitions=48)  # With fewer partitions, the ring's random seed may leave a node without slots.
         self.start_counting()
         fourth = self.enterContext(Newcomer(self.cluster))
         fourth.leave_out("eu-1")

@@ -61,7 +61,8 @@ class PortTest(ClusterTest):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(regions="eu", partitions=32, room_for=1, **cls.options))
+        # Each node must own slots. With fewer partitions, the ring's random seed may leave a node out.
+        cls.cluster = cls.enterClassContext(Cluster(regions="eu", partitions=48, room_for=1, **cls.options))
         cls.ports = [cls.cluster.cluster_port(node) for node in cls.cluster.names()]
         # The first coordinators hand over to the preferred ones after 3 s.
         wait_until("the handovers are over", lambda: all(

@@ -38,7 +38,8 @@ class EntryOrder(SharedClusterTest):
 
     @contextmanager
     def paused_node(self):
-        wait_until("eu-3 coordinates partitions", lambda: self.cluster.status("eu-3")["epochs_held"] > 50)
+        # A node's share is about 85 partitions, but the ring's random seed can make it as small as 45.
+        wait_until("eu-3 coordinates partitions", lambda: self.cluster.status("eu-3")["epochs_held"] > 40)
         insist(self.connect(), "FLUSHALL")
         process = self.cluster.processes()["eu-3"]["pid"]
         os.kill(process, signal.SIGSTOP)

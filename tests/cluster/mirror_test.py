@@ -602,7 +602,8 @@ class Export(Mirror):
         return Follower(self.command(self.source.cluster, "export", *limit, *words), self.target.address)
 
     def spread_source(self, commands):
-        self.source = self.enterContext(contextlib.closing(ClusterStore(3, partitions=16, n=1, r=1, w=1)))
+        # The node eu-2 must hold keys. With 16 partitions, one random seed in 600 gives it none.
+        self.source = self.enterContext(contextlib.closing(ClusterStore(3, partitions=64, n=1, r=1, w=1)))
         self.source.run(*commands)
         return lambda: self.source.lose_disk("eu-2")
 

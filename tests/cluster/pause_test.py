@@ -32,7 +32,8 @@ class Pause(ClusterTest):
             for number, node in enumerate(cluster.names()):
                 other = cluster.names()[(number + 1) % 3]
                 old, new = "old {}".format(number), "new {}".format(number)
-                wait_until(node + " coordinates what is its own", lambda: cluster.status(node)["epochs_held"] > 50)
+                # A node's share is about 85 partitions, but the ring's random seed can make it as small as 45.
+                wait_until(node + " coordinates what is its own", lambda: cluster.status(node)["epochs_held"] > 40)
                 with connect(cluster, node) as stopped, connect(cluster, other) as client:
                     for key in KEYS:
                         set_at_last(stopped, key, old)
