@@ -481,6 +481,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: paced, slow link", slow_link_queues_little},
       {"commit: paced, late receipts", late_receipts_are_no_lag},
       {"commit: paced, missing receipts", missing_receipts_are_no_lag},
+      {"commit: paced, failed receiver", parcels_for_failed_node_are_lag},
       {"commit: paced, both ways", slow_link_is_busy_both_ways},
       {"commit: paced, oldest first", oldest_updates_leave_first},
       {"commit: paced, slow receiver", slow_receiver_bounds_its_queue},

@@ -42,26 +42,29 @@ class PacedStage : public Stage {
     });
   }
   bool has_arrived(const Bytes& key) {
-    return !nlohmann::json::parse(world.ask(far, region::Op::inspect, key)).value("value", "").empty();
+    return !nlohmann::json::parse(world.ask(observer, region::Op::inspect, key)).value("value", "").empty();
   }
   nlohmann::json link_of(uint32_t machine) { return status(machine)["regions"].front(); }
 
   // Runs for `time`, and watches the partitions from `first` on.
   void expect_no_starving(
       uint32_t first, Duration time, Duration lag_max, const std::function<void()>& each_step = [] {}) {
-    std::list<std::pair<Instant, Bytes>> probes;
+    probes_.clear();
     for (int64_t step = 0; kPacedStep * step < time; ++step) {
       for (uint32_t partition = first; partition < kPartitions && step % 5 == 0; ++partition)
-        write(0, probes.emplace_back(world.now(), key_in(partition)).second, 1);
+        write(0, probes_.emplace_back(world.now(), key_in(partition)).second, 1);
       world.run_for(kPacedStep);
+      probes_.remove_if([this](const auto& probe) { return has_arrived(probe.second); });
       each_step();
-      probes.remove_if([this](const auto& probe) { return has_arrived(probe.second); });
-      expect(probes.empty() || world.now() - probes.front().first <= lag_max, "a partition starves");
+      expect(measured_lag() <= lag_max, "a partition starves");
     }
   }
+  // Returns the age of the oldest probe that has not arrived.
+  Duration measured_lag() { return probes_.empty() ? Duration() : world.now() - probes_.front().first; }
 
   static constexpr uint32_t kPartitions = 4;
-  const uint32_t far;  // This is the first machine of the second region.
+  const uint32_t far;       // This is the first machine of the second region.
+  uint32_t observer = far;  // has_arrived() asks this machine.
   uint64_t sent_bytes = 0, sent_frames = 0;
 
  private:
@@ -74,6 +77,7 @@ class PacedStage : public Stage {
   }
 
   uint64_t keys_ = 0;
+  std::list<std::pair<Instant, Bytes>> probes_;
 };
 
 int64_t distance_ms_of(uint64_t seed) { return 5 + static_cast<int64_t>(Prng(seed).below(70)); }
@@ -134,6 +138,25 @@ void missing_receipts_are_no_lag(uint64_t seed) {
            "updates that have arrived count as lag");
   });
   expect(s.link_of(1)["behind_ms"] > 5'000, "the receiver does not know its lag");
+}
+
+// A coordinator of the second region loses its power, so the senders notice only its silence. In half of the
+// seeds, the receipts are late as well.
+void parcels_for_failed_node_are_lag(uint64_t seed) {
+  PacedStage s(seed, 3, distance_ms_of(seed), seed % 2 == 0 ? 1'700 : 0);
+  s.expect_no_starving(0, Duration::seconds(15), Duration::seconds(10));
+  const uint32_t failed = s.set(s.far, s.key_in(0), "v");
+  if (failed == s.observer) ++s.observer;
+  s.world.kill(failed, true);
+  Duration longest_lag;
+  s.expect_no_starving(0, Duration::seconds(20), Duration::seconds(20), [&] {
+    const Duration reported = Duration::millis(s.link_of(s.observer)["behind_ms"].get<int64_t>());
+    expect(reported + Duration::seconds(2) > s.measured_lag(),
+           "updates for a failed node count as delivered");
+    longest_lag = std::max(longest_lag, s.measured_lag());
+  });
+  expect(longest_lag > Duration::seconds(2), "the failure has caused no lag");
+  expect(s.link_of(s.observer)["behind_ms"] < 1'300, "the failure keeps counting as lag");
 }
 
 // The first region uses 70 % of its direction. The second region overloads the opposite direction, with small

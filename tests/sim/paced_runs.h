@@ -10,6 +10,7 @@ void busy_regions_starve_no_partition(uint64_t seed);
 void slow_link_queues_little(uint64_t seed);
 void late_receipts_are_no_lag(uint64_t seed);
 void missing_receipts_are_no_lag(uint64_t seed);
+void parcels_for_failed_node_are_lag(uint64_t seed);
 void slow_link_is_busy_both_ways(uint64_t seed);
 void oldest_updates_leave_first(uint64_t seed);
 void slow_receiver_bounds_its_queue(uint64_t seed);

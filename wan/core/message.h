@@ -182,13 +182,14 @@ struct Shipped {
   // This is the age of the sender's oldest update that the receiver's region has not acknowledged (rule 99).
   uint64_t lag_ms = kUnknownLag;
   bool is_partial = false;  // The lag may be longer, because some of the sender's streams are still opening.
-  // All updates from before this agreed time are acknowledged, or are in parcels that precede this message.
+  // All updates from before this agreed time are acknowledged, or have left in parcels for `sent_to`.
   uint64_t sent_until_ms = 0;
+  std::vector<NodeNumber> sent_to = {};
   static constexpr uint64_t kUnknownLag = UINT64_MAX;  // The sender is older than format 16.
   void fields(auto& io) {
     io(until_ms, partitions);
     io.behind(lag_ms != kUnknownLag, lag_ms, is_partial);
-    io.behind(sent_until_ms != 0, sent_until_ms);
+    io.behind(sent_until_ms != 0, sent_until_ms, sent_to);
   }
 };
 // Asks for a Reached as soon as the receiver's region has committed `dots` (confirmations.h).

@@ -136,13 +136,17 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   const uint64_t now_ms = port_.agreed_time_ms(now_);
   uint64_t until_ms = now_ms, longest_ms = 0, longest_unsent_ms = 0;
   bool is_partial = coordinated.empty() && sweeps_ < kSweepsOfStart;
+  std::set<NodeNumber> sent_to;
   for (const PartitionId partition : coordinated) {
     const auto ms = shipped_until_ms(partition, region);
     const auto age_ms = lag_ms({partition, region}, ms);
     is_partial = is_partial || !age_ms;
     longest_ms = std::max(longest_ms, age_ms.value_or(0));
-    if (age_ms > longest_unsent_ms)
-      longest_unsent_ms = std::max(longest_unsent_ms, unsent_ms({partition, region}, age_ms.value_or(0)));
+    if (age_ms && *age_ms > longest_unsent_ms) {
+      const uint64_t unsent_age_ms = unsent_ms({partition, region}, *age_ms);
+      longest_unsent_ms = std::max(longest_unsent_ms, unsent_age_ms);
+      if (unsent_age_ms < *age_ms) sent_to.insert(sending_.at({partition, region}).target);
+    }
     if (!ms || !port_.leads_surely(partition)) continue;
     Shipments::add(partitions, partition);
     until_ms = std::min(until_ms, *ms);
@@ -151,7 +155,8 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   message.clear();
   counted_[region].unacknowledged_ms = longest_ms;
   encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms, is_partial,
-                 longest_unsent_ms < longest_ms ? now_ms - longest_unsent_ms : 0},
+                 longest_unsent_ms < longest_ms ? now_ms - longest_unsent_ms : 0,
+                 std::vector(sent_to.begin(), sent_to.end())},
          message);
   if (longest_ms >= kLimitedLagMs) lagging_.insert(region);
 }
@@ -177,7 +182,12 @@ void Streams::on(const Shipped& m) {
       has_further_bits(m.partitions, report.partitions) || canary("forgotten_parcels_count_as_lag")) {
     report.sent_until_ms = m.sent_until_ms;
     report.partitions = m.partitions;
+    report.sent_to = m.sent_to;
   }
+  // This region notices the failure of its node seconds before the sender does.
+  const auto has_failed = [this](NodeNumber node) { return node != port_.self() && !port_.up(node); };
+  if (std::ranges::any_of(report.sent_to, has_failed) && !canary("failed_node_gets_parcels"))
+    report.sent_until_ms = 0;
   if (report.sent_until_ms == 0) return;
   // The sender waits for receipts, which may be queued in the opposite direction.
   const auto waited_ms = static_cast<uint64_t>(inbound_.longest_wait(now_.monotonic, from_).as_millis());

@@ -301,6 +301,7 @@ class Streams final : private MessageHandler {
     Instant heard;
     uint64_t sent_until_ms = 0;  // This is the highest Shipped::sent_until_ms, which holds for `partitions`.
     Bytes partitions;
+    std::vector<NodeNumber> sent_to;
   };
   std::optional<uint64_t> shipped_until_ms(PartitionId partition, RegionId region) const;
   void forget_replaced_senders();
