@@ -368,6 +368,16 @@ TEST_CASE("commits: a write behind a flush is refused, the connection returns to
   CHECK(world.client.session().database == 0);
 }
 
+// If each remaining SELECT examined all the others, this case would run for minutes.
+TEST_CASE("commits: 100,000 SELECT commands follow a refused write, all of them run", "[region]") {
+  CommitWorld world;
+  std::vector<Words> commands{{"SELECT", "1"}, {"FLUSHALL"}, {"SETRANGE", "b", "600000000", "x"}};
+  commands.insert(commands.end(), 100'000, {"SELECT", "2"});
+  commands.push_back({"SELECT", "3"});
+  CHECK(world.exec(world.client, commands).find("-TOOLARGE") != Bytes::npos);
+  CHECK(world.client.session().database == 3);
+}
+
 TEST_CASE("commits: a watched key changes, EXEC returns null only if it has flushed nothing", "[region]") {
   CommitWorld world;
   const bool is_during_flush = GENERATE(false, true);

@@ -1,4 +1,5 @@
-// When a coordinator retires the nodes of a given-up region (docs/internals/replication.md, rule 30).
+// When a coordinator retires the nodes of a given-up region, and when a horizon may end fences (rules 30 and
+// 107 of docs/internals/replication.md).
 
 #include "region/core/quorum/horizons.h"
 
@@ -68,4 +69,17 @@ TEST_CASE("horizons: another region may still bring an update of a dead region, 
   at.bring(surviving, "k");
   at.partition.mark_committed(answer.issued);
   CHECK(at.retires());
+}
+
+TEST_CASE("horizons: a node is out of its ring at either end of a round, fences stay", "[region]") {
+  const bool is_out_at_begin = GENERATE(false, true), is_out_at_end = GENERATE(false, true);
+  testing::CoordinatorRig rig(2);
+  for (region::Follower& follower : rig.quorum.followers()) follower.promise_counts = true;
+  const auto take_out = [&](bool is_out) { rig.node.revision.out.assign(is_out ? 1 : 0, {NodeNumber{99}}); };
+  region::Horizons horizons{rig.term};
+  take_out(is_out_at_begin);
+  horizons.advance();
+  take_out(is_out_at_end);
+  horizons.on_answer(RegionId{1}, {});
+  CHECK((rig.term.horizon_at == rig.node.now.monotonic) == (!is_out_at_begin && !is_out_at_end));
 }
