@@ -148,6 +148,21 @@ class WithSlots(PortTest):
         for route in ("local", "forwarded", "redirected"):
             self.assertRegex(metrics, 'atoll_cluster_port_commands_total{route="%s"} [1-9]' % route)
 
+    def test_a_failed_transaction_leaves_no_read_quorum_of_its_middle(self):
+        key, client = self.key_at(self.ports[0]), self.client(self.ports[0])
+
+        def run_between_quorums(*commands):
+            for words in (["MULTI"], ["READONLY"], *commands, ["READWRITE"]):
+                self.assertIn(client.call(*words), ("OK", "QUEUED"))
+            return client.call("EXEC")
+
+        self.assertIn("TOOLARGE", str(run_between_quorums(["SETRANGE", key, 600_000_000, "x"])))
+        self.assertEqual(client.call("ATOLL.QUORUM"), [2, 2])
+        client.call("WATCH", key)
+        follow(self.ports[0], "SET", key, "changed")
+        self.assertIsNone(run_between_quorums(["DBSIZE"], ["EVAL", "return 1", 1, key]))
+        self.assertEqual(client.call("ATOLL.QUORUM"), [2, 2])
+
     def test_recent_node_redis_gets_transactions_redirected_by_their_first_key(self):
         own, other = self.key_at(self.ports[0]), self.key_at(self.ports[1])
         wait_until("the node redirects", lambda: is_moved(call(self.ports[0], "GET", other)))

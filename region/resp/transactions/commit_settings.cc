@@ -36,12 +36,12 @@ void SessionSettings::apply_to(Session& session) const {
   session.has_lost_history = has_lost_history;
 }
 
-// ATOLL.TOKEN BEHIND, and the commands without arguments, only read the session.
+// ATOLL.TOKEN BEHIND only reads the session, and so does a command whose optional arguments are omitted.
 bool changes_settings(const QueuedCommand& queued) {
-  const Control control = queued.command->control;
-  if (queued.words.size() == 1 || (control == Control::token && equals(queued.words[1], "behind")))
-    return false;
-  return control == Control::select || sets_consistency(*queued.command);
+  const Command& command = *queued.command;
+  if (queued.words.size() == 1 && command.arity < 0) return false;
+  if (command.control == Control::token) return !equals(queued.words[1], "behind");
+  return command.control == Control::select || sets_consistency(command);
 }
 
 namespace {
