@@ -17,22 +17,24 @@ from installation import Installation
 from resp_client import Client
 
 SLOW_DISK = os.environ.get("SLOW_DISK", "build/tests/cluster/libslow_disk.so")
+NODES = ("eu-1", "eu-2")
 UNDECIDED = r"transaction \d+ has kept keys of partition {} locked at eu-1 for \d+ s, .* decision of partition {}\b"
 
 
 class Phases(ClusterTest):
-    """Each partition has one replica, so no election takes a partition away from a held node."""
+    """Each partition has one replica, so no election takes a partition away from a held node. The region has two
+    nodes, because a single node may sync its log in the event loop, where the tests do not hold the sync."""
 
-    def start(self, *nodes: str) -> None:
+    def setUp(self) -> None:
         self.site = self.enterContext(Installation())
-        self.file = self.site.topology("topology.toml", *nodes)
+        self.file = self.site.topology("topology.toml", *NODES)
         os.mkdir(self.site.path("holds"))
         self.enterContext(mock.patch.dict(os.environ, {
             "LD_PRELOAD": os.path.abspath(SLOW_DISK), "ATOLL_HELD_SYNCS": self.site.path("holds"),
             "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}))
-        for node in nodes:
+        for node in NODES:
             self.site.start(node, self.file)
-        self.site.wait_until_ready(*nodes)
+        self.site.wait_until_ready(*NODES)
         wait_until("all partitions serve", lambda: self.site.call("eu-1", "DBSIZE") == 0)
 
     def connect(self) -> Client:
@@ -47,8 +49,8 @@ class Phases(ClusterTest):
         finally:
             hold.unlink()
 
-    def uncommitted_updates(self) -> int:
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.site.port('eu-1', 'http')}/metrics") as page:
+    def uncommitted_updates(self, node: str) -> int:
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.site.port(node, 'http')}/metrics") as page:
             return int(re.findall(rb"\natoll_unsettled_entries (\d+)", page.read())[0])
 
     def key_at(self, node: str) -> tuple[str, int]:
@@ -63,11 +65,11 @@ class Phases(ClusterTest):
         return " ".join(self.site.atoll("status", "-t", self.file, check=False).stdout.split())
 
     def test_500_groups_prepare_without_waiting_for_each_other(self) -> None:
-        self.start("eu-1")
         client, keys = self.connect(), [f"user:{number}" for number in range(500)]
-        with self.held_log("eu-1"):
+        with self.held_log("eu-1"), self.held_log("eu-2"):
             begin(client, [words for key in keys for words in (["HSET", key, "name", key], ["EXPIRE", key, 6000])])
-            wait_until("all groups but one have prepared", lambda: self.uncommitted_updates() >= len(keys) - 1)
+            wait_until("all groups but one have prepared",
+                       lambda: sum(map(self.uncommitted_updates, NODES)) >= len(keys) - 1)
         reply = client.read()
         has_timed_out = str(reply).startswith("EXECABORT nothing was done")
         if not has_timed_out:
@@ -75,7 +77,6 @@ class Phases(ClusterTest):
         wait_until("no record is left", lambda: client.call("DBSIZE") == (0 if has_timed_out else len(keys)))
 
     def test_the_status_names_an_undecided_transaction_until_its_decider_returns(self) -> None:
-        self.start("eu-1", "eu-2")
         (prepared, partition), (deciding, deciding_partition) = self.key_at("eu-1"), self.key_at("eu-2")
         sentence = UNDECIDED.format(partition, deciding_partition)
         writer, reader, large = self.connect(), self.connect(), b"new" * 1000  # The largest update decides.
