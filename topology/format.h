@@ -20,7 +20,7 @@ std::vector<uint32_t> whole_databases_in(const Placement& placement);
 // programs refuse unknown keys.
 std::string format_placement(const Placement& placement, uint8_t first_format);
 
-inline constexpr uint8_t kFirstFormatMax = 16;
+inline constexpr uint8_t kFirstFormatMax = 17;
 // Returns Topology::first_format for a new cluster. Older programs may join a cluster without slots.
 inline uint8_t first_format_of_new(const Placement& placement) {
   return placement.by_slots ? kFirstFormatMax : 0;

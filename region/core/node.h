@@ -127,6 +127,7 @@ class Node {
   const HintStore& hints() const { return hints_.store(); }
   const Folding& folding() const { return folding_; }
   const Fitness& fitness() const { return fitness_; }
+  const DiskWatch& disk_watch() const { return disk_watch_; }
   const CatchUpWatch& catch_up() const { return catch_up_; }
   Memory::Needs recovery_needs() const { return memory_.needs(); }
   Result<bool> forget_dead_peer(const std::string& name) { return memory_.forget_dead_peer(name); }

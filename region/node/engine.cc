@@ -260,6 +260,7 @@ class Engine::Impl {
     response.stamp_ms = state.data_time_ms();
     if (const uint64_t ms = state.peers.time().lead_ms(state.now); ms > 0)
       response.value = std::to_string(ms);
+    region::put_health({}, response);
     if (state.revision.has_left(state.self) || region::has_loose_quorums(state.home())) return;
     response.number = static_cast<int64_t>(region::guarding_of(state));
   }

@@ -2,6 +2,7 @@
 request_lib = static_library('request',
   'allowance.cc',
   'file_vote.cc',
+  'health.cc',
   'hot_report.cc',
   'node_report.cc',
   'overload.cc',

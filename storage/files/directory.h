@@ -15,7 +15,7 @@ namespace atolldb::storage {
 
 // The format of a new directory, and the highest that this version reads. Version 0.1 reads format 1,
 // version 0.2 reads up to format 2, and version 0.3 reads up to format 3.
-inline constexpr unsigned kDirectoryFormat = 1, kDirectoryFormatMax = 16;
+inline constexpr unsigned kDirectoryFormat = 1, kDirectoryFormatMax = 17;
 
 // The end of an error message: how to repair a data directory if `path` in it is lost or damaged. The message
 // rules out a full disk first. Every node may have one at once, and operators must not give up data because

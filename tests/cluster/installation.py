@@ -18,7 +18,7 @@ CERTIFICATE = ("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256
 class Installation:
     """The name of a node, such as eu-2, begins with the name of its region."""
 
-    def __init__(self, replicas=1, first_format=16, defaults=""):
+    def __init__(self, replicas=1, first_format=17, defaults=""):
         self.first_format, self.defaults = first_format, defaults
         self.replicas, self.root = replicas, tempfile.mkdtemp(prefix="atoll-installation-")
         self.ports, self.keys, self.places, self.processes = ports.free_ports(), {}, {}, {}

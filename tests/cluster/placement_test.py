@@ -73,7 +73,7 @@ class NewClusters(PlacementTest):
             file = site.topology("topology.toml", "eu-1", "eu-2", "eu-3")
             for node in ("eu-1", "eu-2"):
                 site.start(node, file)
-                self.assertIn("format 16", Path(site.path(node, "identity")).read_text())
+                self.assertIn("format 17", Path(site.path(node, "identity")).read_text())
             site.wait_until_ready("eu-1", "eu-2")
             with Client(site.port("eu-1"), timeout=120) as client, Client(site.port("eu-2"), timeout=120) as listener:
                 pipeline(client, [*every_kind(3), *ordered_kinds(3), ("SET", "k" * 1000, 1)])
@@ -90,10 +90,10 @@ class NewClusters(PlacementTest):
             site.start("eu-1", file)
             site.wait_until_ready("eu-1")
             self.assertIn("format 14", identity.read_text())
-            site.first_format = 16
+            site.first_format = 17
             edited = site.path(site.topology("edited.toml", "eu-1", "us-1"))
             site.start("us-1", file)
-            wait_until("the nodes agree", lambda: "format 16" in identity.read_text())
+            wait_until("the nodes agree", lambda: "format 17" in identity.read_text())
             self.assert_refused("first_format", ATOLL, "topology", "apply", edited, "-t", site.path(file))
             site.kill("eu-1")
             self.assert_refused("first_format", ATOLL + "d", "--topology", edited, "--node", "eu-1", "--data",
@@ -131,7 +131,7 @@ class NewClusters(PlacementTest):
             self.move(new, old)
             self.assertEqual(write(new, [("FLUSHALL",), ("DBSIZE",), ("SELECT", 15), ("DBSIZE",)])[1::2], [0, 0])
 
-            self.assertIn("first_format = 16", Path(new.topology).read_text())
+            self.assertIn("first_format = 17", Path(new.topology).read_text())
             old.dev("up")
             self.assertEqual(json.loads(old.atoll("status", "--json"))["placement"], "hash")
             self.assertIn("placement by slots, whole databases 0-15", new.atoll("status", check=False))
@@ -197,7 +197,7 @@ class Releases(PlacementTest):
             cluster.kill("eu")
             for old in self.releases:
                 self.assert_node_refused("unknown key ..placement", old, cluster, cluster.topology)
-                self.assert_node_refused("has format 16", old, cluster, edited)
+                self.assert_node_refused("has format 17", old, cluster, edited)
 
     def test_their_commands_use_a_new_cluster_without_slots(self):
         with Cluster("eu", 1, partitions=8, placement="hash") as cluster:

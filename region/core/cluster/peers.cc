@@ -119,6 +119,7 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   peer.merge_steps = header.merge_steps;
   if (peer.has_slow_disk()) is_any_disk_slow_ = true;
   peer.hint_bytes = header.hint_bytes;
+  peer.health = header.health;
   peer.revision = header.revision;
   peer.forms = header.forms;
   peer.too_old = false;

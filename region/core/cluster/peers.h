@@ -48,6 +48,7 @@ struct Peer {
   bool disk_is_behind = false;           // see FrameHeader
   uint64_t merge_steps = 0;              // see FrameHeader
   uint64_t hint_bytes = 0;               // see FrameHeader
+  HealthSigns health;                    // see FrameHeader
   uint64_t revision = 0;                 // the number of the file that it goes by
   uint32_t forms = 0;                    // of stored data, that it reads; 0: its frames do not say
   Instant told_revision{INT64_MIN / 2};  // when it was last sent a later one

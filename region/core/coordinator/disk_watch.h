@@ -14,6 +14,8 @@ class DiskWatch {
   DiskWatch(const NodeState& node, bool& full) : node_(node), full_(full) {}
   // With each tick. True: `full` has changed.
   bool look();
+  // Returns for how long the log has had unsynced records without any progress, as of the last look().
+  Duration stalled_for() const { return looked_ - synced_at_; }
 
  private:
   const NodeState& node_;

@@ -1,6 +1,6 @@
 #pragma once
 // The format versions of rows, deltas, log records and requests, and the features that depend on them. A
-// program reads all formats up to kForms, but writes only those of releases: 2, 3, 7, 14, 15 and 16.
+// program reads all formats up to kForms, but writes only those of releases: 2, 3, 7, 14, 15, 16 and 17.
 //
 // To add a format, name its features here, raise kForms, storage::kDirectoryFormatMax and
 // topology::kFirstFormatMax, and use each feature only where Compatibility allows it.
@@ -85,11 +85,15 @@ enum class Feature : uint8_t {
   string_patches = 16,         // With several regions, a change of a string in extents is a patch (rule 84).
   copied_sums = 16,            // A copy of a counter has a mark, so that it conflicts with an equal copy.
   commits_across_groups = 16,  // Transactions on several groups use a two-phase commit (rule 108).
+  // Version 0.8
+  health = 17,           // Heartbeats carry the health of their sender (rule 109).
+  node_watermarks = 17,  // Watermarks for sessions are raised once per node, and are logged (rule 110).
+  slow_links = 17,       // Nodes report lasting delays, and a slow node hands its partitions over (rule 20).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 16;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 17;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that

@@ -26,6 +26,7 @@
 #include "region/core/formats/protections.h"
 #include "region/core/formats/repair_messages.h"
 #include "region/core/formats/stream_messages.h"
+#include "region/request/health.h"
 #include "storage/interface/store.h"
 #include "topology/region_placement.h"
 #include "topology/revision.h"
@@ -146,12 +147,15 @@ struct FrameHeader {
   ClockReport time = {};
   bool disk_is_behind = false;  // This field and the next are those of storage::Pressure (rule 81).
   uint64_t merge_steps = 0;
+  HealthSigns health = {};
   [[gnu::flatten]] void fields(auto& io) {
     io(start, random, vote, joining, leaving, full, wall_ms, cluster, synced.value, forgot);
     io.behind(sessions != crdt::Hlc{} || revision > 0 || forms > 0, sessions);
     io.behind(revision > 0 || forms > 0, revision);
     io.behind(forms > 0, forms);
-    const bool is_slow = disk_is_behind || merge_steps > 0, with_time = time.is_present || is_slow;
+    const bool with_health = health != HealthSigns{};
+    const bool is_slow = disk_is_behind || merge_steps > 0 || with_health,
+               with_time = time.is_present || is_slow;
     const bool hints = forms > 0 && (hint_bytes > 0 || disk_full || with_time),
                rows = hints || (forms > 0 && large_update_rows > 0);
     io.behind(rows || (forms > 0 && gives_notice), gives_notice);
@@ -161,6 +165,8 @@ struct FrameHeader {
     io.behind(hints && with_time, time.is_present, time.agreed_ms, time.lead_ms, time.stalled_at_ms);
     io.behind(hints && with_time && (time.logged_ms > 0 || is_slow), time.logged_ms);
     io.behind(hints && is_slow, disk_is_behind, merge_steps);
+    io.behind(hints && with_health, health.state, health.reason, health.has_hung_disk,
+              health.has_expired_certificate, health.lacks_quorums);
   }
 };
 

@@ -11,6 +11,7 @@
 #include "region/core/state/clear_steps.h"
 #include "region/core/state/fold_pace.h"
 #include "region/request/file_vote.h"
+#include "region/request/health.h"
 #include "region/request/known_scripts.h"
 #include "region/request/request_script.h"
 #include "region/services/slow/trace.h"
@@ -30,6 +31,9 @@ struct Host {
   bool guards_plain_sets = true;  // the setting `guard_plain_sets` (rule 46)
   // The setting `wait_for_clocks` (rule 67). If it is empty, a node waits only for the clocks of its region.
   std::optional<bool> waits_for_clocks;
+  // The setting `return_wait_s` (rule 109). If it is empty, the wait depends on the cluster's first format.
+  std::optional<Duration> return_wait;
+  HealthSigns health{HealthState::avoid, HealthReason::joining};  // node::Readiness keeps this up to date.
   // If set, this observer learns which writes an encoded update combines, and in which order (rule 23).
   std::function<void(BytesView update, const std::vector<const Request*>& writes)> on_batch;
   // If set, this observer sees each page of the change feed, with the data from which the page was read.
@@ -60,6 +64,8 @@ struct Host {
   std::function<bool()> start_file_has_one_node = [] { return false; };
   // Returns what is wrong with the node's TLS certificate, or an empty string.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
+  // Returns whether clients must use TLS, and the node's certificate has expired.
+  std::function<bool()> has_expired_certificate = [] { return false; };
   // Describes the Redis clients that have lately got CROSSSLOT.
   std::function<std::vector<std::string>()> cross_slot_clients = [] { return std::vector<std::string>(); };
   // Names the regions that run as a separate cluster, because one side has declared the other dead.
