@@ -1,4 +1,4 @@
-"""Runs the programs in applications/, which connect with the settings of docs/operations/connecting.md.
+"""Runs the programs in applications/, which connect with the settings of docs/reference/libraries.md.
 
 A program takes the arguments MODE PREFIX RATE PORT..., and works on the keys PREFIX:0 to PREFIX:99. The environment
 variables APP_USER, APP_PASSWORD and APP_CA make it authenticate and use TLS. The modes are:

@@ -22,6 +22,7 @@ from redis_server import RedisServer, unused_port
 from resp_client import Client
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/operations/connecting.md"
+LIBRARIES = PAGE.parents[1] / "reference/libraries.md"
 RATE = os.environ.get("ATOLL_APPLICATION_RATE", "50")
 # These tests run each row of the manual's table of applications at several sites, in the way that the row recommends.
 TESTS_OF_ROWS = {
@@ -46,7 +47,7 @@ class Manual(unittest.TestCase):
     def test_the_snippets_are_parts_of_the_tested_programs(self):
         files = [pathlib.Path(__file__), *pathlib.Path(applications.FOLDER).glob("*.*")]
         programs = " ".join(word for file in files for word in file.read_text().split())
-        snippets = re.findall(r"(?s)```(?:python|js|haproxy)\n(.*?)```", PAGE.read_text())
+        snippets = re.findall(r"(?s)```(?:python|js|haproxy)\n(.*?)```", PAGE.read_text() + LIBRARIES.read_text())
         self.assertGreaterEqual(len(snippets), 6)
         self.assertEqual([text for text in snippets if " ".join(text.split()) not in programs], [])
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every example of the tutorials runs as written, and prints what the page shows."""
+"""Every example of the tutorials runs as written after tools/quickstart, and prints what the page shows."""
 
 import shutil
 import subprocess
@@ -19,25 +19,25 @@ class GuideTest(PageTest):
         installed = Installed(BUILD)  # The page compiles a program against the C++ library.
         self.addCleanup(installed.remove)
         self.environment.update(PKG_CONFIG_PATH=installed.pkg_config, LD_LIBRARY_PATH=installed.libraries)
-        self.run_page("docs/tutorials/getting-started.md")
+        self.run_page_after_quickstart("docs/tutorials/getting-started.md")
 
     def test_dev_cluster(self):
-        self.run_page("docs/tutorials/region-failure.md")
+        self.run_page_after_quickstart("docs/tutorials/region-failure.md")
 
     def test_console(self):
-        self.run_page("docs/operations/console.md", commands_min=8)
+        self.run_page_after_quickstart("docs/operations/console.md", commands_min=8)
 
     def test_sessions(self):
-        self.run_page("docs/tutorials/sessions.md")
+        self.run_page_after_quickstart("docs/tutorials/sessions.md")
 
     def test_conflicts(self):
-        self.run_page("docs/tutorials/conflicts.md")
+        self.run_page_after_quickstart("docs/tutorials/conflicts.md")
 
     def test_locks(self):
-        self.run_page("docs/tutorials/locks.md", commands_min=4)
+        self.run_page_after_quickstart("docs/tutorials/locks.md", commands_min=4)
 
     def test_undo_flushall(self):
-        self.run_page("docs/tutorials/undo-flushall.md")
+        self.run_page_after_quickstart("docs/tutorials/undo-flushall.md")
 
 
 @unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
@@ -51,7 +51,7 @@ class TwoClustersTest(PageTest):
         self.second = free_ports()
         self.addCleanup(self.second.close)
         self.addCleanup(subprocess.run, "build/atoll dev down --dir orders".split(), cwd=self.dir, capture_output=True)
-        self.run_page("docs/tutorials/three-sites.md")
+        self.run_page_after_quickstart("docs/tutorials/three-sites.md")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What docs/tutorials/locks.md says of each library, with one client in eu and one in us while the regions are cut."""
+"""What docs/reference/libraries.md says of locks, with one client in eu and one in us while the regions are cut."""
 
 import contextlib
 

@@ -24,14 +24,13 @@ class ExamplesTest(PageTest):
     WAN_DELAY = "40ms"  # As after tools/quickstart: a read that does not wait for replication overtakes the write.
 
     def test_readme(self):
-        self.run_command("build/atoll dev up", [], ["..."])  # tools/quickstart ends with this command.
-        self.run_page("README.md")
+        self.run_page_after_quickstart("README.md")
 
     def test_data_types(self):
-        self.run_page("docs/concepts/data-types.md")
+        self.run_page_after_quickstart("docs/concepts/data-types.md")
 
     def test_caches(self):
-        self.run_page("docs/operations/caches.md")
+        self.run_page_after_quickstart("docs/operations/caches.md")
 
 
 @unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")

@@ -140,3 +140,7 @@ class PageTest(unittest.TestCase):
                 self.run_command(command, typed, expected)
                 ran += 1
         self.assertGreaterEqual(ran, commands_min)
+
+    def run_page_after_quickstart(self, name, commands_min=6):
+        self.run_command("build/atoll dev up", [], ["..."])  # tools/quickstart ends with this command.
+        self.run_page(name, commands_min)

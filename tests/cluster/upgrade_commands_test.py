@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A cluster with a users file and TLS is installed as the manual of version 0.4 says. It is upgraded, keeps working
-with its files, and then takes the steps of docs/operations/upgrading.md#moving-from-files-to-commands.
+with its files, and then takes the steps of docs/operations/upgrading-from-0.4.md#moving-from-files-to-commands.
 
 upgrade_test.py explains where the programs of version 0.4 come from."""
 
@@ -23,7 +23,7 @@ NODES = ("eu-1", "eu-2", "eu-3", "us-1")
 
 def steps_of_the_manual() -> list[tuple[str, str]]:
     """Returns the machine and the arguments of each command."""
-    page = Path(ROOT, "docs/operations/upgrading.md").read_text()
+    page = Path(ROOT, "docs/operations/upgrading-from-0.4.md").read_text()
     section = page.split("## Moving from files to commands")[1].split("\n## ")[0]
     return re.findall(r"^ *(\S+)\$ atoll (.*)$", section, re.M)
 

@@ -12,7 +12,7 @@ from cluster import wait_until
 
 QUESTIONS = {
     "CROSSSLOT": "concepts/groups",
-    "Sidekiq": "reference/queues",
+    "Sidekiq": "reference/libraries",
     "disk full": "operations/troubleshooting",
     "restore to a time": "operations/backup",
     "add a node": "operations/nodes",
