@@ -28,5 +28,7 @@ test('tools node', python3, args: [files('node_command_test.py'), atoll_exe], su
 test('tools generated references', find_program('/usr/bin/python3', 'python3'),
   depends: [atoll_exe, atolld_exe], suite: ['check', 'tools'], timeout: 120,
   args: [files('../../tools/manual/references.py'), '--check', meson.project_build_root()])
+test('tools generators', find_program('/usr/bin/python3', 'python3'), suite: ['check', 'tools'], timeout: 120,
+  args: [files('generated_test.py')])
 test('tools reference', python3, depends: [atoll_exe, atolld_exe], suite: ['fast', 'tools'],
   args: [files('reference_test.py'), meson.project_source_root(), meson.project_build_root()])

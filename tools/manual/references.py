@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Updates the references of the manual from their sources: the programs' help, the descriptions of the metrics,
-the table of Redis commands, docs/openapi.json and tools/alerts.yml.
+"""Updates the generated parts of the manual from their sources: the programs' help, the C++ sources,
+docs/openapi.json and tools/alerts.yml. Only the help needs built programs.
 
-The list of commands is generated as a whole. Metrics, HTTP paths and alerts are entries within written pages. Such an
-entry keeps its place, and keeps the note that follows its <br>. A new entry is put behind the most similar name."""
+The pages of commands, operations and format versions are generated as a whole. Metrics, HTTP paths and alerts are
+entries within written pages. Such an entry keeps its place, and keeps the note that follows its <br>. A new entry is
+put behind the most similar name. formats.py, settings.py and quantities.py describe the other generated parts."""
 
 import argparse
 import json
@@ -15,7 +16,11 @@ from typing import Any
 
 import yaml  # type: ignore
 
+import formats
 from commands_page import commands_page
+from quantities import with_quantities
+from settings import with_settings
+from sources import Sources, Unreadable
 
 ROOT = Path(__file__).resolve().parents[2]
 NOTE = "\0"  # Marks the place of the note in a generated entry.
@@ -114,23 +119,44 @@ def with_entries(page: str, pattern: str, entries: dict[str, str]) -> str:
     return re.sub(pattern, update, page, flags=re.M)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", type=Path, help="the folder with atoll and atolld, such as build")
-    parser.add_argument("--check", action="store_true", help="change nothing, and fail if a page is out of date")
-    arguments = parser.parse_args()
-    if not all((arguments.programs / name).is_file() for name in ("atoll", "atolld")):
-        parser.error(f"expected atoll and atolld in {arguments.programs}; build them first")
-    pages = {"docs/reference/commands.md": commands_page(arguments.programs.resolve())}
+def pages_from(sources: Sources) -> dict[str, str]:
+    """Returns the current text of each page that needs no built program."""
+    pages = {str(path.relative_to(sources.root)): path.read_text() for path in sources.root.glob("docs/**/*.md")}
     for path, pattern, entries in [("docs/reference/metrics.md", METRIC, metrics()),
                                    ("docs/reference/http.md", ENDPOINT, endpoints()),
                                    ("docs/operations/alerts.md", ALERT, alerts())]:
-        pages[path] = with_entries((ROOT / path).read_text(), pattern, entries)
-    pages["docs/reference/redis.md"] = with_redis_commands((ROOT / "docs/reference/redis.md").read_text())
-    outdated = [path for path, text in pages.items() if (ROOT / path).read_text() != text]
+        pages[path] = with_entries(pages[path], pattern, entries)
+    pages["docs/reference/redis.md"] = with_redis_commands(pages["docs/reference/redis.md"])
+    for path, parser in [("docs/reference/settings.md", "region/io/config/settings.cc"),
+                         ("docs/reference/topology.md", "topology/parse.cc")]:
+        pages[path] = with_settings(sources, pages[path], parser)
+    for path, update in [("docs/internals/formats/peer.md", formats.with_messages),
+                         ("docs/internals/replication.md", formats.with_rules)]:
+        pages[path] = update(sources, pages[path])
+    pages["docs/internals/formats/operations.md"] = formats.operations_page(sources)
+    pages["docs/internals/formats/versions.md"] = formats.versions_page(sources)
+    return {path: with_quantities(sources, text) for path, text in pages.items()}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=Path, nargs="?",
+                        help="the folder with atoll and atolld, such as build; without it, commands.md is left alone")
+    parser.add_argument("--check", action="store_true", help="change nothing, and fail if a page is out of date")
+    arguments = parser.parse_args()
+    if arguments.programs and not all((arguments.programs / name).is_file() for name in ("atoll", "atolld")):
+        parser.error(f"expected atoll and atolld in {arguments.programs}; build them first")
+    try:
+        pages = pages_from(Sources(ROOT))
+    except Unreadable as error:
+        sys.exit(f"cannot update the manual: {error}")
+    if arguments.programs:
+        pages["docs/reference/commands.md"] = commands_page(arguments.programs.resolve())
+    outdated = sorted(path for path, text in pages.items() if (ROOT / path).read_text() != text)
     for path in outdated:
         if arguments.check:
-            print(f"{path}: the page differs from its source; run tools/manual/references.py {arguments.programs}")
+            command = f"tools/manual/references.py {arguments.programs or ''}".strip()
+            print(f"{path}: the page differs from its source; run {command}")
         else:
             (ROOT / path).write_text(pages[path])
             print(f"updated {path}")
