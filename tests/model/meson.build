@@ -24,6 +24,7 @@ test('model healing', python, args: [files('healing_model.py'), '--runs', '50'],
 test('model healing, more runs', python, args: [files('healing_model.py'), '--runs', '3000'], suite: ['long'], timeout: 900)
 test('model fitness', python, args: [files('fitness_model.py')], suite: specifications, timeout: 120)
 test('model slots', python, args: [files('slots_model.py')], suite: specifications, timeout: 120)
+test('model health', python, args: [files('health_model.py')], suite: specifications, timeout: 120)
 test('model sentinel', python, args: [files('sentinel_model.py')], suite: specifications, timeout: 120)
 test('model suspicion', python, args: [files('suspicion_model.py')], suite: specifications, timeout: 120)
 test('model detours', python, args: [files('detour_model.py')], suite: specifications, timeout: 120)

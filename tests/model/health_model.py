@@ -1,0 +1,97 @@
+"""The return of a region (rule 109): some region with a quorum becomes ready, and none returns with old data.
+
+Each of two regions is `down`, `returning` or `serving`, and knows the last state that it has heard from the other.
+A serving region may accept a write, which the other region then lacks. A returning region waits only for the writes
+from before its return, and only while it hears a serving region. Heartbeats may be late, and links may be cut."""
+
+import sys
+from itertools import permutations
+from typing import FrozenSet, Iterator, NamedTuple, Tuple
+
+from state_graph import Graph, report, require
+
+REGIONS = range(2)
+SILENT, DOWN, RETURNING, SERVING = "silent", "down", "returning", "serving"
+# Each scenario gives the numbers of outages, cuts and writes.
+SCENARIOS = {"outages": (3, 0, 2), "a cut": (2, 1, 2)}
+MUTATIONS = {
+    "a region returns at once": "outages",
+    "a returning region is waited for": "outages",
+    "a silent region is waited for": "a cut",
+    "lag takes a region out": "a cut",
+}
+
+
+class Region(NamedTuple):
+    state: str = SERVING
+    heard: Tuple[str, ...] = (SERVING,) * len(REGIONS)
+    lacks: FrozenSet[int] = frozenset()  # These regions have writes that this region lacks.
+    missed: FrozenSet[int] = frozenset()  # The same holds for the writes from before the return.
+
+
+class State(NamedTuple):
+    regions: Tuple[Region, ...] = (Region(),) * len(REGIONS)
+    is_cut: bool = False
+    outages: int = 0
+    writes: int = 0
+
+    def put(self, index: int, region: Region) -> "State":
+        return self._replace(regions=self.regions[:index] + (region,) + self.regions[index + 1:])
+
+
+class Model:
+    def __init__(self, scenario: str, mutation: str) -> None:
+        self.outages_max, self.cuts_max, self.writes_max = SCENARIOS[scenario]
+        self.mutation = mutation
+
+    def must_wait(self, region: Region, index: int) -> bool:
+        awaited = {"a returning region is waited for": (SERVING, RETURNING),
+                   "a silent region is waited for": (SERVING, SILENT),
+                   "a region returns at once": ()}.get(self.mutation, (SERVING,))
+        return any(other != index and region.heard[other] in awaited for other in region.missed)
+
+    def transfers(self, state: State) -> Iterator[Tuple[str, State]]:
+        for source, target in permutations(REGIONS, 2):
+            sender, receiver = state.regions[source], state.regions[target]
+            said = SILENT if state.is_cut else sender.state
+            heard = receiver.heard[:source] + (said,) + receiver.heard[source + 1:]
+            yield f"hear {source} at {target}", state.put(target, receiver._replace(heard=heard))
+            if not state.is_cut and sender.state == SERVING and receiver.state != DOWN:
+                after = receiver._replace(lacks=receiver.lacks - {source}, missed=receiver.missed - {source})
+                yield f"replicate {source} to {target}", state.put(target, after)
+
+    def moves(self, state: State) -> Iterator[Tuple[str, State]]:
+        yield from self.transfers(state)
+        if self.cuts_max and not state.is_cut:
+            yield "cut", state._replace(is_cut=True)
+        for index, region in enumerate(state.regions):
+            if region.state == DOWN:
+                # A missing report counts as unknown, so the region waits for a report of each other region.
+                others = frozenset(REGIONS) - {index}
+                yield f"recover {index}", state.put(index, region._replace(state=RETURNING, missed=others))
+            elif state.outages < self.outages_max:
+                yield f"fail {index}", state.put(index, region._replace(state=DOWN))._replace(outages=state.outages + 1)
+            if region.state == RETURNING and not self.must_wait(region, index):
+                require(all(region.heard[other] != SERVING for other in region.missed & region.lacks),
+                        "a region returns with old data although it hears a serving region")
+                yield f"open {index}", state.put(index, region._replace(state=SERVING, missed=frozenset()))
+            if region.state == SERVING and region.lacks and self.mutation == "lag takes a region out":
+                yield f"step back {index}", state.put(index, region._replace(state=RETURNING, missed=region.lacks))
+            if region.state == SERVING and state.writes < self.writes_max:
+                regions = tuple(one if at == index else one._replace(lacks=one.lacks | {index})
+                                for at, one in enumerate(state.regions))
+                yield f"write at {index}", state._replace(regions=regions, writes=state.writes + 1)
+        require(state.outages > 0 or all(one.state == SERVING for one in state.regions),
+                "a region is out of service without an outage (G2)")
+
+
+def is_settled(state: State) -> bool:
+    return all(region.state != RETURNING for region in state.regions)
+
+
+def check(scenario: str, mutation: str) -> None:
+    Graph(State(), Model(scenario, mutation).moves).require_progress(is_settled, ("hear", "replicate", "open"))
+
+
+if __name__ == "__main__":
+    sys.exit(report(check, SCENARIOS, MUTATIONS))
