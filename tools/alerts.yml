@@ -15,12 +15,13 @@ groups:
         docs/operations/alerts.md#atollnodedown.'
 
   - alert: AtollNotReady
-    expr: atoll_ready == 0
+    expr: atoll_ready == 0 unless on (job, instance) atoll_health{state="returning"}
     for: 1m
     labels: {severity: critical}
     annotations:
-      summary: 'Node {{ $labels.instance }} is not a voting member, or has partitions without a coordinator'
-      action: 'Start the nodes that `atoll status` names. A node that is resyncing becomes ready without help. See
+      summary: 'Node {{ $labels.instance }} is not ready for clients'
+      action: 'Read the reason in the metric `atoll_health`, and start or repair the nodes that `atoll status` names. A
+        node that is resyncing becomes ready without help. See
         docs/operations/alerts.md#atollnotready.'
 
   - alert: AtollDiskFull

@@ -347,8 +347,13 @@ void add_node(Families& families, const json& status) {
   const auto gauge = [&](const char* field, const char* name, const char* help) {
     families.gauge(name, help, number(status, field));
   };
-  gauge("ready", "atoll_ready",
-        "1 if the node is a voting member, is not stopping, and all its partitions are served.");
+  gauge("ready", "atoll_ready", "1 if the node's health is `serving`.");
+  Families::set(
+      families.add(MetricType::Gauge, "atoll_health",
+                   "Always 1. The labels give the node's health and its reason."),
+      {{"state", status.value("health", "unknown")}, {"reason", status.value("health_reason", "unknown")}},
+      1);
+  gauge("disk_hung", "atoll_disk_hung", "1 if the node's disk has not synced the log for 5 seconds or more.");
   gauge("has_room", "atoll_has_room",
         "1 if the node accepts writes; 0 while it waits for a checkpoint or for disk space.");
   gauge("disk_full", "atoll_disk_full", "1 if the node refuses writes because its disk is full.");

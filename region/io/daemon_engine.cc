@@ -42,6 +42,8 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.gives_notice = true;
   config.host.guards_plain_sets = daemon.settings.guard_plain_sets;
   config.host.waits_for_clocks = daemon.settings.wait_for_clocks;
+  if (const auto seconds = daemon.settings.return_wait_s)
+    config.host.return_wait = Duration::seconds(static_cast<int64_t>(*seconds));
   config.out_after = Duration::seconds(static_cast<int64_t>(daemon.settings.out_after_s));
   config.host.token_key = daemon.tokens->fingerprint();
   config.host.cluster_key = daemon.tokens->cluster_public_key();

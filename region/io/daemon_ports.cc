@@ -39,6 +39,8 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.hash_password = password_secret;
   out.entropy = entropy;
   out.scripts = daemon.scripts;
+  out.ping_mode = daemon.settings.ping_mode;
+  out.health = [&daemon] { return daemon.engine->health(); };
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
   out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
   out.commits_across_groups = [&daemon] {

@@ -369,7 +369,10 @@ void EventLoop::carry_out(Now now) {
   tell_unsent();
   const Instant answered = slow_.begin_output(now);
   node::Output output = parts_.engine.take_output();
-  if (output.heartbeat_changed) keepalive_.set_heartbeat(parts_.engine.heartbeat());
+  if (output.heartbeat_changed) {
+    keepalive_.set_heartbeat(parts_.engine.heartbeat());
+    parts_.http.set_health(parts_.engine.health().state);
+  }
   if (output.revision) parts_.adopt(*output.revision);
   adopt_access();  // A change of users is in effect before it is acknowledged.
   if (!watches_clients_ && !output.awaits_users) watch_clients();

@@ -43,7 +43,7 @@ constexpr const char* kHasLeft =
 // because an outdated heartbeat would revert the change at the peers.
 auto declared_state(const region::NodeState& state) {
   return std::tuple(state.own.start, state.own.standing, state.own.joining, state.leaving, state.unneeded,
-                    state.full, state.revision.number);
+                    state.full, state.revision.number, state.host.health);
 }
 }  // namespace
 
@@ -260,7 +260,7 @@ class Engine::Impl {
     response.stamp_ms = state.data_time_ms();
     if (const uint64_t ms = state.peers.time().lead_ms(state.now); ms > 0)
       response.value = std::to_string(ms);
-    region::put_health({}, response);
+    region::put_health(readiness.report(), response);
     if (state.revision.has_left(state.self) || region::has_loose_quorums(state.home())) return;
     response.number = static_cast<int64_t>(region::guarding_of(state));
   }
@@ -415,11 +415,11 @@ class Engine::Impl {
   wan::Detours detours;
   std::vector<RegionId> regions = node.state().present;  // the regions that the streams know of
   Health health;
-  Readiness readiness{node};
   DatabaseReport databases;
   Departures departures;
   ServicePort service_port{node};
   UsersPort users;
+  Readiness readiness{node, streams, users};
   const std::shared_ptr<const pubsub::Subscriptions> subscriptions;
   pubsub::Broker broker;
   TrackingPort tracking_port;
@@ -487,6 +487,7 @@ void Engine::handle_stranger_refused(NodeNumber by) {
   impl_->node.judge_protection();
 }
 std::string Engine::status() const { return impl_->status(); }
+region::HealthSigns Engine::health() const { return impl_->node.state().host.health; }
 bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
 bool Engine::allows(region::Feature what) const { return impl_->node.state().compatibility.allows(what); }
 uint64_t Engine::agreed_time_ms(Now now) const { return impl_->node.state().peers.time().agreed_ms(now); }
@@ -505,7 +506,10 @@ bool Engine::predates_disks(const region::SeenIn& seen) const {
 Result<int64_t> Engine::audience(pubsub::Kind kind, BytesView channel) const {
   return impl_->broker.audience(kind, channel);
 }
-void Engine::announce_stop() { impl_->node.host().stopping = true; }
+void Engine::announce_stop() {
+  impl_->node.host().stopping = true;
+  impl_->readiness.update();
+}
 void Engine::withdraw() { impl_->node.withdraw(); }
 void Engine::begin_drain(Now now) { impl_->node.begin_drain(now); }
 void Engine::end_notice(Now now) { impl_->node.end_notice(now); }

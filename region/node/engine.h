@@ -164,6 +164,8 @@ class Engine {
   // This peer's client port has refused a request without credentials.
   void handle_stranger_refused(NodeNumber by);
   std::string status() const;  // what Op::status answers
+  // Returns the node's health. Output::heartbeat_changed reports each change.
+  region::HealthSigns health() const;
   // Whether EXEC may send a key's commands as one request. False while an older node may take part.
   bool takes_transactions() const;
   // Returns whether every node of this region can keep the draft of a transaction open.

@@ -2,6 +2,8 @@
 events_with_canaries = files(
   'events/due_keys.cc',
   'events/notifier.cc',
+  'quorum_survey.cc',
+  'return_gate.cc',
 )
 events_lib = static_library('events', events_with_canaries,
   include_directories: root_inc,

@@ -1,34 +1,221 @@
 #include "region/node/readiness.h"
 
 #include <algorithm>
+#include <utility>
+
+#include "region/request/quorums.h"
 
 namespace atolldb::node {
+
+using region::HealthReason;
+using region::HealthState;
+
 namespace {
+constexpr Duration kHealthEvery = Duration::millis(90);  // An idle node ticks every 100 ms.
 constexpr Duration kReadinessCheckEvery = Duration::seconds(1), kReadinessGrace = Duration::seconds(2);
+constexpr Duration kDiskHungAfter = Duration::seconds(5), kPauseIsOutageAfter = Duration::seconds(3);
+constexpr Duration kUnreadyWhileCatchingUp = Duration::seconds(60);
+// The load balancers of a cluster from before format 17 may have no backup servers in other regions.
+constexpr Duration kReturnWait = Duration::seconds(600), kReturnWaitOfOlderCluster = Duration::seconds(60);
+constexpr uint64_t kCaughtUpLagMs = 1'000;
+
+// Between distant sites, a handover and its election take several round trips.
+Duration grace_of(const region::NodeState& state) { return kReadinessGrace + state.peers.distance() * 4; }
+
+// Tracks since when a condition has held, and returns whether it has outlasted the grace period.
+bool has_lasted(bool holds, std::optional<Instant>& since, const region::NodeState& state) {
+  if (!holds)
+    since.reset();
+  else if (!since)
+    since = state.now.monotonic;
+  return holds && state.now.monotonic - *since >= grace_of(state);
+}
+
+HealthReason fault_of(const region::HealthSigns& health) {
+  if (health.has_hung_disk) return HealthReason::disk_hung;
+  return health.has_expired_certificate ? HealthReason::certificate_expired : HealthReason::none;
+}
 }  // namespace
 
 void Readiness::tick() {
-  if (!served_at_ || node_.state().now.monotonic - *served_at_ < kReadinessCheckEvery) return;
-  const auto is_served = [this](const auto& one) { return node_.waits_for(one.first).empty(); };
-  update(true, std::ranges::all_of(node_.partitions(), is_served));
+  if (!updated_at_ || node_.state().now.monotonic - *updated_at_ >= kHealthEvery) update();
 }
 
-bool Readiness::update(bool is_fit, bool serves_all) {
-  if (is_fit && serves_all)
-    served_at_ = node_.state().now.monotonic;
-  else if (!is_fit || !may_await_elections())
+void Readiness::update(std::optional<bool> serves_all) {
+  const region::NodeState& state = node_.state();
+  region::HealthSigns health;
+  health.has_hung_disk = node_.disk_watch().stalled_for() >= kDiskHungAfter;
+  health.has_expired_certificate = state.host.has_expired_certificate();
+  const QuorumSurvey::Quorums quorums = survey_.update(health.has_hung_disk);
+  health.lacks_quorums = quorums.lacks_some;
+  node_.host().is_cut_off = (quorums.lacks_all || (quorums.lacks_some && quorums.is_in_minority)) &&
+                            !region::has_loose_quorums(state.home());
+
+  const Others others = survey_peers();
+  lag_ms_ = lag_ms(others);
+  const HealthReason down = why_down(quorums, others);
+  if (has_paused() || down != HealthReason::none) gate_.note_outage(state.now.monotonic);
+  if (!state.has_other_regions())
+    gate_.open();
+  else if (down == HealthReason::none && !quorums.lacks_all)
+    advance_return(others);
+
+  HealthReason avoid = why_unfit();
+  if (avoid != HealthReason::none)
+    served_at_.reset();
+  else if (!serves_partitions(serves_all))
+    avoid = HealthReason::partitions_unserved;
+  if (others.has_healthy_node && fault_of(health) != HealthReason::none && avoid != HealthReason::stopping)
+    avoid = fault_of(health);
+
+  is_ready_with_any_lag_ = down == HealthReason::none && avoid == HealthReason::none;
+  if (down != HealthReason::none)
+    health.state = HealthState::down, health.reason = down;
+  else if (!gate_.is_open())
+    health.state = HealthState::returning, health.reason = gate_.why_closed();
+  else if (avoid != HealthReason::none)
+    health.state = HealthState::avoid, health.reason = avoid;
+  publish(health);
+}
+
+void Readiness::publish(const region::HealthSigns& health) {
+  const region::HealthSigns before = std::exchange(node_.host().health, health);
+  if (health.state == before.state) return;
+  node_.state().note(LogLevel::info, "health has changed state=" + std::string(name_of(health.state)) +
+                                         " reason=" + std::string(name_of(health.reason)));
+}
+
+Readiness::Others Readiness::survey_peers() const {
+  Others out;
+  out.heard.hears_all_regions = true;
+  for (const auto& [number, peer] : node_.state().peers.all()) {
+    if (!peer.up) {
+      out.heard.hears_all_regions &= peer.local;
+    } else if (!has_feature(peer, region::Feature::health)) {
+      out.heard.own_region_serves |= peer.local && peer.vote;  // An older node is ready whatever its lag.
+    } else {
+      const bool serves = peer.health.is_ready() && !peer.health.lacks_quorums;
+      out.has_healthy_node |= serves && fault_of(peer.health) == HealthReason::none;
+      out.heard.own_region_serves |= peer.local && !peer.health.is_out() && !peer.health.lacks_quorums;
+      out.heard.own_region_waits |= peer.local && peer.health.reason == HealthReason::unstable;
+      if (serves && !peer.local && std::ranges::count(out.serving_regions, peer.region) == 0)
+        out.serving_regions.push_back(peer.region);
+    }
+  }
+  out.heard.other_region_serves = !out.serving_regions.empty();
+  return out;
+}
+
+// The merge of a large update also silences a node, but that is load, and no outage.
+bool Readiness::has_paused() {
+  const region::NodeState& state = node_.state();
+  const Duration suspended = state.host.suspended_time();
+  const Duration slept = suspended - std::exchange(suspended_, suspended);
+  const std::optional<Instant> before = std::exchange(updated_at_, state.now.monotonic);
+  return before &&
+         state.now.monotonic - *before + slept >= kPauseIsOutageAfter + state.peers.merge_pause(state.now);
+}
+
+HealthReason Readiness::why_down(const QuorumSurvey::Quorums& quorums, const Others& others) {
+  const bool lacks_some = has_lasted(quorums.lacks_some, lacks_some_since_, node_.state());
+  if (has_lasted(quorums.lacks_all, lacks_all_since_, node_.state())) return HealthReason::no_quorum;
+  return lacks_some && others.heard.other_region_serves ? HealthReason::partial_quorum : HealthReason::none;
+}
+
+void Readiness::advance_return(const Others& others) {
+  const region::NodeState& state = node_.state();
+  if (state.own.start <= 1 && !state.own.joining) gate_.note_first_start();
+  gate_.advance(state.now.monotonic, others.heard, !gate_.is_open() && has_caught_up(others), return_wait());
+}
+
+// The moment of the return is converted at each call, because a restarted node may still correct its time.
+bool Readiness::has_caught_up(const Others& others) const {
+  const region::NodeState& state = node_.state();
+  if (!lag_ms_ || *lag_ms_ >= kCaughtUpLagMs) return false;
+  const auto waited_ms = static_cast<uint64_t>(gate_.since_return(state.now.monotonic).as_millis());
+  const auto shipped = streams_.shipments().until_ms(state.topology.placement.partitions);
+  return std::ranges::all_of(others.serving_regions, [&](RegionId region) {
+    const auto until = std::ranges::find(shipped, region, &std::pair<RegionId, uint64_t>::first);
+    return until != shipped.end() && until->second + waited_ms >= state.agreed_time_ms();
+  });
+}
+
+std::optional<uint64_t> Readiness::lag_ms(const Others& others) const {
+  uint64_t longest_ms = 0;
+  for (const RegionId region : others.serving_regions) {
+    const std::optional<uint64_t> ms = streams_.excess_lag_ms(region);
+    if (!ms) return std::nullopt;
+    longest_ms = std::max(longest_ms, *ms);
+  }
+  return longest_ms;
+}
+
+Duration Readiness::return_wait() const {
+  const region::NodeState& state = node_.state();
+  const bool is_older_cluster = state.topology.first_format < format_of(region::Feature::health);
+  return state.host.return_wait.value_or(is_older_cluster ? kReturnWaitOfOlderCluster : kReturnWait);
+}
+
+bool Readiness::is_leaving() const {
+  const region::NodeState& state = node_.state();
+  return state.leaving || state.unneeded || state.host.stopping || state.revision.is_leaving(state.region);
+}
+
+HealthReason Readiness::why_unfit() const {
+  const region::NodeState& state = node_.state();
+  if (is_leaving()) return HealthReason::stopping;
+  if (users_.refuses_clients()) return HealthReason::unprotected;
+  if (state.own.joining || !state.region_serves() || state.own.standing != region::Standing::vote)
+    return HealthReason::joining;
+  // A rolling restart must not stop the next node while this one catches up. The wait has a limit, because
+  // the node does serve its clients.
+  const bool is_new =
+      state.joined_at.ns == INT64_MIN || state.now.monotonic - state.joined_at < kUnreadyWhileCatchingUp;
+  return is_new && node_.fitness().is_catching_up(state.self) ? HealthReason::replica_behind
+                                                              : HealthReason::none;
+}
+
+bool Readiness::serves_partitions(std::optional<bool> serves_all) {
+  const Instant now = node_.state().now.monotonic;
+  if (!serves_all) {
+    if (served_at_ && now - *served_at_ < kReadinessCheckEvery && !lacks_some_since_) return true;
+    serves_all = std::ranges::all_of(node_.partitions(),
+                                     [this](const auto& one) { return node_.waits_for(one.first).empty(); });
+  }
+  if (*serves_all)
+    served_at_ = now;
+  else if (!may_await_elections())
     served_at_.reset();
   return served_at_.has_value();
 }
 
-// Between distant sites, a handover and its election take several round trips.
+// A partition with too few replicas for an election ends the readiness at once.
 bool Readiness::may_await_elections() const {
   const region::NodeState& state = node_.state();
   const auto has_enough_replicas = [this](const auto& one) {
     return node_.fitness().may_take_over(one.second->members()) || node_.waits_for(one.first).empty();
   };
-  return served_at_ && state.now.monotonic - *served_at_ < kReadinessGrace + state.peers.distance() * 4 &&
+  return served_at_ && state.now.monotonic - *served_at_ < grace_of(state) &&
          std::ranges::all_of(node_.partitions(), has_enough_replicas);
+}
+
+region::HealthReport Readiness::report() const {
+  const region::HealthSigns& health = node_.state().host.health;
+  return {health.state, health.reason, lag_ms_, static_cast<uint64_t>(return_wait().as_millis())};
+}
+
+std::string Readiness::why_not_ready() const {
+  const region::HealthSigns& health = node_.state().host.health;
+  if (health.is_ready()) return {};
+  if (users_.refuses_clients() && !is_leaving()) return users_.why_refusing();
+  std::string why(describe(health.reason));
+  if (health.reason == HealthReason::region_behind && lag_ms_ >= kCaughtUpLagMs)
+    why += ", and is " + std::to_string(*lag_ms_ / 1'000) + " s behind";
+  if (health.state == HealthState::down || health.reason == HealthReason::partitions_unserved)
+    for (const auto& [id, partition] : node_.partitions())
+      if (const std::string waits = node_.waits_for(id); !waits.empty())
+        return why.append("; partition ").append(std::to_string(raw(id))).append(": ").append(waits);
+  return why;
 }
 
 }  // namespace atolldb::node

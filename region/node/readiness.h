@@ -1,32 +1,75 @@
 #pragma once
-// Keeps a ready node ready during a short election, such as that of a handover. Requests wait for such an
-// election at any node, so a load balancer gains nothing by moving its clients. The engine owns this object.
+// Computes the node's health (rule 109 of docs/internals/replication.md), and publishes it in Host::health.
+// Every health signal of the node repeats that result, and makes no judgement of its own. The engine owns
+// this object.
 //
 // Invariants:
-// - A node becomes ready only while all of its partitions are served.
-// - A partition with too few replicas for an election ends the readiness at once.
+// - `down` outranks `returning`, which outranks `avoid`.
+// - A node becomes ready only while all of its partitions are served. It stays ready during a short election,
+//   because requests wait for that election at any node.
+// - A fault that every node may have at once counts only while the node hears a healthier node.
 
 #include <optional>
+#include <string>
 
 #include "region/core/node.h"
+#include "region/node/quorum_survey.h"
+#include "region/node/return_gate.h"
+#include "region/node/users_port.h"
+#include "wan/core/streams.h"
 
 namespace atolldb::node {
 
 class Readiness {
  public:
-  explicit Readiness(const region::Node& node) : node_(node) {}
+  Readiness(region::Node& node, const wan::Streams& streams, const UsersPort& users)
+      : node_(node), streams_(streams), users_(users), survey_(node) {}
 
-  // Watches the partitions between reports, so that rare health checks do not prolong the grace period.
+  // Updates the health ten times a second.
   void tick();
-  // Returns whether the node is ready. `is_fit` says whether it meets all conditions apart from `serves_all`.
-  bool update(bool is_fit, bool serves_all);
+  // Updates the health now. `serves_all` says whether all partitions of the node are served, if the caller
+  // has just found that out.
+  void update(std::optional<bool> serves_all = std::nullopt);
+
+  region::HealthReport report() const;
+  // Returns whether the node is ready, or is kept from being ready only by its region's return.
+  bool is_ready_with_any_lag() const { return is_ready_with_any_lag_; }
+  bool is_leaving() const;
+  // Returns a sentence for operators, or an empty string if the node is ready.
+  std::string why_not_ready() const;
 
  private:
-  bool may_await_elections() const;
+  // What the heartbeats of the peers say.
+  struct Others {
+    ReturnGate::Heard heard;
+    std::vector<RegionId> serving_regions;  // This does not include the node's own region.
+    bool has_healthy_node = false;
+  };
 
-  const region::Node& node_;
-  // While the node is ready, all partitions were last served at this time.
+  Others survey_peers() const;
+  bool has_paused();
+  region::HealthReason why_down(const QuorumSurvey::Quorums& quorums, const Others& others);
+  void advance_return(const Others& others);
+  bool has_caught_up(const Others& others) const;
+  std::optional<uint64_t> lag_ms(const Others& others) const;
+  Duration return_wait() const;
+  region::HealthReason why_unfit() const;
+  bool serves_partitions(std::optional<bool> serves_all);
+  bool may_await_elections() const;
+  void publish(const region::HealthSigns& health);
+
+  region::Node& node_;
+  const wan::Streams& streams_;
+  const UsersPort& users_;
+  QuorumSurvey survey_;
+  ReturnGate gate_;
+  std::optional<Instant> updated_at_;
+  Duration suspended_;  // This was Host::suspended_time() at the last update.
+  // While the node is fit, all of its partitions were last served at this time.
   std::optional<Instant> served_at_;
+  std::optional<Instant> lacks_some_since_, lacks_all_since_;  // See QuorumSurvey::Quorums.
+  std::optional<uint64_t> lag_ms_;                             // See region::HealthReport.
+  bool is_ready_with_any_lag_ = false;
 };
 
 }  // namespace atolldb::node

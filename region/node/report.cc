@@ -25,7 +25,6 @@ using nlohmann::json;
 namespace {
 constexpr size_t kExpiredCountedMax = 10'000;
 constexpr size_t kUnservedMax = 16;
-constexpr Duration kUnreadyWhileCatchingUp = Duration::seconds(60);
 constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // Older versions never report a version.
 
 // Limits how much of a key an inspection shows. `item_bytes` limits members, fields and their values.
@@ -361,17 +360,8 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       (state.now.monotonic - state.joined_at > Duration::seconds(10) || streams.are_all_open());
   const auto alone = has_asked ? streams.alone() : wan::Streams::Alone();
   const uint64_t alone_since_ms = alone.oldest ? alone.oldest->wall_ms() : now_ms;
-  const bool is_leaving =
-      state.leaving || state.unneeded || state.host.stopping || state.revision.is_leaving(state.region);
-  // A rolling restart must not stop the next node while this one catches up. The wait has a limit, because
-  // the node does serve its clients.
-  const bool is_catching_up = node.fitness().is_catching_up(state.self);
-  const bool delays_readiness =
-      is_catching_up &&
-      (state.joined_at.ns == INT64_MIN || state.now.monotonic - state.joined_at < kUnreadyWhileCatchingUp);
-  const bool is_fit = !state.own.joining && !is_leaving && state.region_serves() &&
-                      state.own.standing == region::Standing::vote && !users.refuses_clients() &&
-                      !delays_readiness;
+  readiness.update(unserved == 0);
+  const region::HealthReport own_health = readiness.report();
   json regions = json::object();
   for (const topology::Region& region : state.topology.regions) {
     if (region.id == state.region || topology::is_gone(region)) continue;
@@ -428,9 +418,15 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"start", state.own.start},
       // These fields say whether the node serves requests. `atoll dev up` waits until the node does.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
-      {"ready", readiness.update(is_fit, unserved == 0)},
-      {"leaving", is_leaving},
-      {"catching_up", is_catching_up},
+      {"ready", state.host.health.is_ready()},
+      {"health", name_of(own_health.state)},
+      {"health_reason", name_of(own_health.reason)},
+      {"health_lag_ms", own_health.lag_ms ? json(*own_health.lag_ms) : json()},
+      {"why_not_ready", readiness.why_not_ready()},
+      {"ready_with_any_lag", readiness.is_ready_with_any_lag()},
+      {"disk_hung", state.host.health.has_hung_disk},
+      {"leaving", readiness.is_leaving()},
+      {"catching_up", node.fitness().is_catching_up(state.self)},
       {"cluster_port", state.host.slot_map ? state.host.slot_map->members.front().address.text() : ""},
       {"cross_slot_clients", state.host.cross_slot_clients()},
       {"epochs_held", coordinated},

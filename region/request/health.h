@@ -38,6 +38,13 @@ enum class HealthReason : uint8_t {
   partial_quorum = 12,  // Some partitions have no quorum, and another region is serving.
 };
 
+// The setting `ping` says which PINGs of Redis clients fail while a node is `returning` or `down`.
+enum class PingMode : uint8_t {
+  checks,  // Only the PINGs of health checks fail (region/resp/dispatch/ping_check.h).
+  strict,  // Every PING fails.
+  always,  // No PING fails.
+};
+
 // The part of a node's health that its heartbeats carry. A node before format 17 sends nothing, which reads
 // as the default value.
 struct HealthSigns {

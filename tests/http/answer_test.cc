@@ -445,14 +445,23 @@ TEST_CASE("http answer: values in no form that this version knows, are left out"
 }
 
 TEST_CASE("http answer: readiness, is what the status says") {
-  const std::pair<const char*, int> kCases[] = {{R"({"ready":true,"leaving":false})", 200},
-                                                {R"({"ready":false,"standing":"lost"})", 503},
-                                                {R"({"ready":true,"leaving":true})", 503},
-                                                {"nonsense", 503}};
-  for (const auto& [status, expected] : kCases) {
+  constexpr const char* kServing = R"({"ready":true,"ready_with_any_lag":true,"health_lag_ms":700})";
+  constexpr const char* kReturning = R"({"ready":false,"ready_with_any_lag":true,"health_lag_ms":null})";
+  const std::tuple<const char*, const char*, int> kCases[] = {
+      {kServing, "/readyz", 200},
+      {kServing, "/readyz?lag=700", 200},
+      {kServing, "/readyz?lag=699", 503},
+      {kServing, "/readyz?lag=-1", 400},
+      {R"({"ready":true,"health_lag_ms":null})", "/readyz?lag=9000", 503},
+      {kReturning, "/readyz", 503},
+      {kReturning, "/readyz?lag=any", 200},
+      {R"({"ready":false,"ready_with_any_lag":false})", "/readyz?lag=any", 503},
+      {"nonsense", "/readyz", 503}};
+  for (const auto& [status, target, expected] : kCases) {
+    INFO(status << " " << target);
     Node node;
     node.responses = {done(status)};
-    CHECK(node.call("GET", "/readyz").status == expected);
+    CHECK(node.call("GET", target).status == expected);
   }
   Node older;
   older.responses = {done(R"({"ready":true,"awaits_upgrade_of":["eu-3","us-1"]})")};
@@ -460,13 +469,8 @@ TEST_CASE("http answer: readiness, is what the status says") {
   CHECK(upgrading.status == 200);
   CHECK_THAT(upgrading.body, Catch::Contains(R"("refused":"TTLs)") && Catch::Contains("eu-3, us-1"));
   Node unserved;
-  unserved.responses = {
-      done(R"({"ready":false,"standing":"vote","unserved":3,"why_unserved":{"7":"eu-2 is down"}})")};
-  const std::string why = unserved.call("GET", "/readyz").body;
-  CHECK_THAT(why, Catch::Contains("3 partitions") && Catch::Contains("partition 7: eu-2 is down"));
-  Node returned;
-  returned.responses = {done(R"({"ready":false,"standing":"vote","catching_up":true})")};
-  CHECK_THAT(returned.call("GET", "/readyz").body, Catch::Contains("catching up"));
+  unserved.responses = {done(R"({"ready":false,"why_not_ready":"partition 7: eu-2 is down"})")};
+  CHECK_THAT(unserved.call("GET", "/readyz").body, Catch::Contains("partition 7: eu-2 is down"));
   Node node;
   CHECK(node.call("GET", "/healthz").status == 200);
   CHECK(node.call("GET", "/metrics").body == "metrics");

@@ -4,6 +4,7 @@
 
 #include "tests/sim/checked_write_runs.h"
 #include "tests/sim/copy_runs.h"
+#include "tests/sim/health_runs.h"
 #include "tests/sim/receipt_runs.h"
 #include "tests/sim/return_runs.h"
 #include "tests/sim/site_runs.h"
@@ -325,6 +326,14 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: far behind", node_returns_far_behind},
       {"failover: client of returned node", returned_node_has_clients},
       {"failover: during return", coordinator_fails_during_return},
+      {"failover: health, lost quorum", quorum_is_lost_and_returns},
+      {"failover: health, backlog", region_returns_with_backlog},
+      {"failover: health, paused region", paused_region_returns},
+      {"failover: health, hung disks", disks_hang},
+      {"failover: health, stays ready", serving_region_stays_ready},
+      {"failover: health, survivor dies", survivor_dies_during_return},
+      {"failover: health, flapping", quorum_flaps},
+      {"failover: health, site", cut_off_site_is_down},
       {"failover: sites", sites_survive_faults},
       {"failover: sites, home", home_moves_under_load},
       {"failover: sites, latency", sites_need_few_round_trips},

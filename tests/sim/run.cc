@@ -8,6 +8,7 @@
 
 #include "tests/sim/backup_story.h"
 #include "tests/sim/cache_story.h"
+#include "tests/sim/checkers/health.h"
 #include "tests/sim/checkers/starvation.h"
 #include "tests/sim/clock_jumps.h"
 #include "tests/sim/clock_operator.h"
@@ -100,7 +101,9 @@ class Runner {
     if (converged && std::ranges::any_of(expiring_, [](const auto& o) { return expires_soon(o.key); }))
       see_off();
     const std::string unfolded = converged ? await_folds() : "";
+    Verdict health = health_.finish(converged && !faults_.awaits_lost_region());
     judge(finished, converged && scrubbed());
+    add_verdict(std::move(health));
     if (!result_.violation && !unfolded.empty())
       result_.violation = Violation{"folding", "finished starts are not folded: " + unfolded, {}};
     if (!result_.violation && !changes)
@@ -543,6 +546,7 @@ class Runner {
   Faults faults_;
   Driver driver_;
   ClockJumps clock_jumps_{world_, plan_};
+  HealthChecker health_{world_, plan_};
   ClockOperator clock_operator_{world_};
   std::optional<BackupStory> backup_;
   std::vector<std::string> unequal_, left_behind_;

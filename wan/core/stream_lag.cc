@@ -224,6 +224,21 @@ uint64_t Streams::behind_ms(RegionId region) const {
   return longest_ms;
 }
 
+uint64_t Streams::round_trip_ms(RegionId region) const {
+  uint64_t longest_ms = 0;
+  for (const auto& [node, link] : outbound_)
+    if (port_.region_of(node) == region && port_.up(node) && link.round_trip() > Duration{})
+      longest_ms = std::max<uint64_t>(longest_ms, std::max<int64_t>(1, link.round_trip().as_millis()));
+  return longest_ms;
+}
+
+std::optional<uint64_t> Streams::excess_lag_ms(RegionId region) const {
+  const auto is_of_region = [&](const auto& report) { return port_.region_of(report.first) == region; };
+  if (std::ranges::none_of(reported_lags_, is_of_region)) return std::nullopt;
+  const uint64_t ms = behind_ms(region);
+  return ms - std::min(ms, round_trip_ms(region));
+}
+
 // A receiver also sends Acks with `held` while a large frame arrives, so a backed-up link is checked first.
 Streams::Limit Streams::limit_of(RegionId region) const {
   bool is_link_busy = false;
@@ -245,10 +260,7 @@ Streams::Lag Streams::lag(RegionId region) const {
   lag.backlog_syncs = syncs_.completed(region);
   lag.behind_ms = behind_ms(region);
   if (lag.unacknowledged_ms >= kLimitedLagMs) lag.limit = limit_of(region);
-  for (const auto& [node, link] : outbound_)
-    if (port_.region_of(node) == region && port_.up(node) && link.round_trip() > Duration{})
-      lag.round_trip_ms =
-          std::max<uint64_t>(lag.round_trip_ms, std::max<int64_t>(1, link.round_trip().as_millis()));
+  lag.round_trip_ms = round_trip_ms(region);
   for (const PartitionId partition : port_.coordinated()) {
     ++lag.partitions;
     const auto at = sending_.find({partition, region});

@@ -120,6 +120,8 @@ class Streams final : private MessageHandler {
     ConvergenceTimes convergence;  // replication times since the process began
   };
   Lag lag(RegionId region) const;
+  // Returns Lag::behind_ms without the round trip, or nothing until a node of the region has reported a lag.
+  std::optional<uint64_t> excess_lag_ms(RegionId region) const;
   // Returns the updates that the region has acknowledged to this node's stream, if there is such a stream.
   crdt::DotSet acknowledged(PartitionId partition, RegionId region) const {
     const auto at = sending_.find({partition, region});
@@ -308,6 +310,7 @@ class Streams final : private MessageHandler {
   std::optional<uint64_t> lag_ms(const Key& key, std::optional<uint64_t> until_ms) const;
   uint64_t unsent_ms(const Key& key, uint64_t unacknowledged_ms) const;
   uint64_t behind_ms(RegionId region) const;
+  uint64_t round_trip_ms(RegionId region) const;
   Limit limit_of(RegionId region) const;
   void prepare_shipped();
   void prepare_shipped(RegionId region, const std::vector<PartitionId>& coordinated);

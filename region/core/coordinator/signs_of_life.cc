@@ -33,6 +33,7 @@ FrameHeader SignsOfLife::header() const {
   header.sessions = work_.sessions.latest(node_.now.monotonic).value_or(crdt::Hlc{});
   header.revision = node_.revision.number;
   header.forms = kForms;
+  header.health = node_.host.health;
   header.hint_bytes = work_.hint_bytes;
   header.large_update_rows = work_.large_updates.rows(node_.now.monotonic);
   const storage::Pressure pressure = node_.store.pressure();
@@ -46,7 +47,13 @@ FrameHeader SignsOfLife::header() const {
 // What others decide by, they hear at once: a large region's heartbeats are far apart.
 void SignsOfLife::beat() {
   const FrameHeader now = header();
-  const std::array<bool, 5> said{now.vote, now.joining, now.leaving, now.full, now.disk_is_behind};
+  const std::array<bool, 7> said{now.vote,
+                                 now.joining,
+                                 now.leaving,
+                                 now.full,
+                                 now.disk_is_behind,
+                                 now.health.is_out(),
+                                 now.health.has_hung_disk};
   const bool news = std::exchange(said_, said) != said;
   // All regions have to hear of a large update before it reaches them.
   const bool has_grown = now.large_update_rows > 2 * said_rows_;

@@ -28,7 +28,7 @@ class SignsOfLife {
   Fitness& fitness_;
   const uint64_t cluster_;
   Hearing told_;                // to the others of the region, last
-  std::array<bool, 5> said_{};  // the flags of the header, as the peers of the region have heard them
+  std::array<bool, 7> said_{};  // the flags of the header, as the peers of the region have heard them
   uint64_t said_rows_ = 0;      // of a large update, as all peers have heard it
 };
 

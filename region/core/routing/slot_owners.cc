@@ -6,7 +6,6 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/digest.h"
-#include "region/core/routing/ways.h"
 #include "topology/names.h"
 #include "topology/sites.h"
 
@@ -92,7 +91,9 @@ void SlotOwners::tick() {
 }
 
 void SlotOwners::update_own_leads(View& view) {
-  const bool withdraws = node_.host.withdraws || node_.leaving || node_.unneeded ||
+  const HealthReason reason = node_.host.health.reason;
+  const bool is_faulty = reason == HealthReason::disk_hung || reason == HealthReason::certificate_expired;
+  const bool withdraws = node_.host.withdraws || node_.leaving || node_.unneeded || is_faulty ||
                          node_.configurations.protection().refuses_clients();
   bool has_changed = std::exchange(own_.withdraws, withdraws) != withdraws;
   if (!node_.host.slot_map && node_.peers.all().empty()) return;  // Nobody needs the claims.
@@ -108,12 +109,9 @@ void SlotOwners::update_own_leads(View& view) {
 }
 
 void SlotOwners::look_at_peers(View& view) const {
-  size_t up = 1, down = 0;
   bool has_heard_all = true, is_withdrawal_known = true;
   for (const auto& [number, peer] : node_.peers.all()) {
     if (!peer.local) continue;
-    up += peer.up ? 1 : 0;
-    down += peer.up ? 0 : 1;
     const Leads* leads = leads_of(number);
     has_heard_all = has_heard_all && leads != nullptr;
     is_withdrawal_known = is_withdrawal_known && (leads == nullptr || leads->knows_withdrawal);
@@ -130,14 +128,7 @@ void SlotOwners::look_at_peers(View& view) const {
   // The other nodes may still believe the claims of this node's previous process.
   view.is_new =
       node_.joined_at.ns == INT64_MIN || node_.now.monotonic - node_.joined_at <= Peers::kSuspectAfter;
-  // After automatic re-replication, a minority of the nodes can hold all quorums.
-  const auto has_quorum = [this](PartitionId id) {
-    const auto is_up = [this](NodeNumber node) { return node == node_.self || node_.peers.up(node); };
-    return std::ranges::count_if(node_.replicas(id), is_up) >= int64_t{node_.home().w};
-  };
-  const bool is_cut_off = up < down && !has_loose_quorums(node_.home()) &&
-                          (view.led.empty() || !std::ranges::all_of(view.led, has_quorum));
-  view.is_down = is_cut_off || node_.own.joining || (view.is_new && !has_heard_all);
+  view.is_down = node_.host.is_cut_off || node_.own.joining || (view.is_new && !has_heard_all);
   view.is_withdrawn =
       own_.withdraws && !view.others.empty() && (is_withdrawal_known || canary("withdraws_unheard"));
 }

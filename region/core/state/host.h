@@ -34,6 +34,8 @@ struct Host {
   // The setting `return_wait_s` (rule 109). If it is empty, the wait depends on the cluster's first format.
   std::optional<Duration> return_wait;
   HealthSigns health{HealthState::avoid, HealthReason::joining};  // node::Readiness keeps this up to date.
+  // Readiness sets this as soon as the node cannot serve its region's clients, before the node is `down`.
+  bool is_cut_off = false;
   // If set, this observer learns which writes an encoded update combines, and in which order (rule 23).
   std::function<void(BytesView update, const std::vector<const Request*>& writes)> on_batch;
   // If set, this observer sees each page of the change feed, with the data from which the page was read.

@@ -32,10 +32,14 @@ function healthOf(cluster, node) {
   if (node.state === "unheard") return ["failure", "Not heard"];
   if (!report) return ["note", node.state === "too_old" ? "Up, too old to report" : "Up, no report yet"];
   if (report.disk_full) return ["failure", "Disk full"];
+  if (report.disk_hung) return ["failure", "Disk hung"];
   if (report.leaving) return ["warning", "Leaving"];
   if (report.standing !== "vote") return ["warning", STANDINGS[report.standing] || report.standing];
   if (report.region_step === "arriving") return ["warning", "Fetching data"];
   if (whyOut(cluster, node) && !onlyForwards(cluster, node)) return ["warning", "Out of the ring"];
+  if (report.health === "down") return ["failure", "No quorum"];
+  if (report.health === "returning") return ["warning", "Returning"];
+  if (report.health_reason === "certificate_expired") return ["failure", "Certificate expired"];
   if (report.unserved) return ["failure", "Not serving"];
   if (report.disk_low) return ["warning", "Disk almost full"];
   return report.ready ? ["ok", "Healthy"] : ["warning", "Not ready"];

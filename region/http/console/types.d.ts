@@ -28,6 +28,9 @@ type NodeReport = {
   only_here_ms?: number;
   standing: string;
   ready: boolean;
+  health?: string;
+  health_reason?: string;
+  disk_hung?: boolean;
   leaving: boolean;
   region_step: string;
   epochs_held: number;

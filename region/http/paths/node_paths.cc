@@ -12,43 +12,55 @@ namespace {
 using nlohmann::json;
 using region::Outcome;
 
-// Reports that the process is alive and accepts calls. /readyz reports whether the node can serve them.
-Answer healthz(const Exchange&) { return content("text/plain", "ok\n"); }
+Answer with_health(Answer&& answer, std::string state) {
+  answer.headers.emplace_back("Atoll-Health", std::move(state));
+  return std::move(answer);
+}
+
+// Reports that the process is alive. The answer is 200 in every state, because a restart would cure none.
+Answer healthz(const Exchange& exchange) {
+  return with_health(content("text/plain", "ok\n"), std::string(name_of(exchange.door.health)));
+}
 
 // Load balancers use the status code. It stays 200 in an upgrade, when all nodes refuse only the same keys.
-Answer ready(const json& status) {
+Answer ready(const json& status, bool shows_details) {
   std::string names;
   for (const json& node : status.value("awaits_upgrade_of", json::array()))
     names += (names.empty() ? "" : ", ") + node.get<std::string>();
   json out{{"ready", true}};
-  if (!names.empty())
+  if (!names.empty() && shows_details)
     out["refused"] =
         "TTLs and databases other than 0, until these nodes report that they support both: " + names;
   return json_answer(out);
 }
 
+Answer judge_readiness(const json& status, bool accepts_any_lag, int64_t lag_ms_max, bool shows_details) {
+  if (!status.value(accepts_any_lag ? "ready_with_any_lag" : "ready", false)) {
+    if (status.value("leaving", false)) return failure(503, "unavailable", "this node is stopping");
+    const std::string why = shows_details ? status.value("why_not_ready", "") : "";
+    return failure(503, "unavailable", "this node is not ready" + (why.empty() ? "" : ": " + why));
+  }
+  const json lag_ms = status.value("health_lag_ms", json());
+  if (lag_ms_max >= 0 && (!lag_ms.is_number() || lag_ms.get<int64_t>() > lag_ms_max))
+    return failure(503, "unavailable",
+                   "this node's region is not known to lag by at most " + std::to_string(lag_ms_max) + " ms");
+  return ready(status, shows_details);
+}
+
 Answer readyz(const Exchange& exchange) {
+  const auto lag = exchange.target.query.find("lag");
+  const bool has_lag = lag != exchange.target.query.end(), accepts_any_lag = has_lag && lag->second == "any";
+  const int64_t lag_ms_max = has_lag ? integer(lag->second).value_or(-1) : -1;
+  if (has_lag && !accepts_any_lag && lag_ms_max < 0)
+    return invalid(
+        "found another value of lag, expected lag=any or a number of milliseconds, as in lag=5000");
   const Response response = exchange.door.state ? exchange.door.state() : exchange.ask(Op::status);
   if (response.outcome != Outcome::done) return failure(response);
   json status = json::parse(response.value, nullptr, false);
   if (!status.is_object()) status = json::object();
-  const bool leaving = status.value("leaving", false);
-  if (status.value("ready", false) && !leaving) return ready(status);
-  if (leaving) return failure(503, "unavailable", "this node is stopping");
-  if (!exchange.door.may(region::Need::status, {}))
-    return failure(503, "unavailable", "this node is not ready");
-  if (const std::string refusing = status.value("why_refusing", ""); !refusing.empty())
-    return failure(503, "unavailable", refusing);
-  const json why = status.value("why_unserved", json::object());
-  if (why.empty() && status.value("catching_up", false))
-    return failure(503, "unavailable", "this node is catching up with the writes that it has missed");
-  if (why.empty())
-    return failure(503, "unavailable",
-                   "this node is not ready: standing " + status.value("standing", "unknown"));
-  return failure(503, "unavailable",
-                 std::to_string(status.value("unserved", size_t{1})) +
-                     " partitions are not served; partition " + why.items().begin().key() + ": " +
-                     why.begin()->get<std::string>());
+  const bool shows_details = exchange.door.may(region::Need::status, {});
+  return with_health(judge_readiness(status, accepts_any_lag, lag_ms_max, shows_details),
+                     status.value("health", "unknown"));
 }
 
 Answer status(const Exchange& exchange) {
@@ -66,11 +78,12 @@ Answer metrics(const Exchange& exchange) {
   return out;
 }
 
+constexpr const char* kOfReadyz[] = {"lag"};
 constexpr Path::Method kConsole[] = {{"GET", get_console, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kMe[] = {{"GET", get_me, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kCluster[] = {{"GET", get_cluster, {}, false, false, region::Need::status}};
 constexpr Path::Method kHealthz[] = {{"GET", healthz, {}, false, false, region::Need::nothing}};
-constexpr Path::Method kReadyz[] = {{"GET", readyz, {}, false, false, region::Need::nothing}};
+constexpr Path::Method kReadyz[] = {{"GET", readyz, kOfReadyz, false, false, region::Need::nothing}};
 constexpr Path::Method kStatus[] = {{"GET", status, {}, false, false, region::Need::status}};
 constexpr Path::Method kHotKeys[] = {{"GET", hot_keys, {}}};
 constexpr Path::Method kOpenApiMethods[] = {{"GET", openapi, {}, false, false, region::Need::nothing}};

@@ -9,6 +9,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/placement.h"
+#include "region/request/health.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 
@@ -61,6 +62,8 @@ struct Door {
   bool has_console = true;
   std::function<Placement()> placement = [] { return Placement(); };
   std::function<std::string()> cluster_digest = [] { return std::string(); };
+  // /healthz shows this state without waiting for the node's event loop.
+  region::HealthState health = region::HealthState::serving;
 };
 
 // Never throws for what came from outside.

@@ -187,6 +187,20 @@ void read_replication(const Section& section, Settings& settings) {
   settings.wait_for_clocks = section.flag("wait_for_clocks");
 }
 
+void read_health(const Section& section, Settings& settings) {
+  section.allow({"ping", "return_wait_s"});
+  settings.return_wait_s = section.number("return_wait_s", {0, uint64_t{30} * 86'400});
+  if (section.find("ping") == nullptr) return;
+  constexpr std::string_view kModes = R"("checks", "strict" or "always")";
+  const std::string mode = section.required_text("ping", kModes);
+  if (mode == "strict")
+    settings.ping_mode = PingMode::strict;
+  else if (mode == "always")
+    settings.ping_mode = PingMode::always;
+  else if (mode != "checks")
+    section.fail_value("ping", kModes);
+}
+
 void read_slow_log(const Section& section, Settings& settings) {
   section.allow({"threshold_us", "entries_max"});
   slow::Limits& limits = settings.slow_log;
@@ -201,13 +215,14 @@ void read_slow_log(const Section& section, Settings& settings) {
 Settings read_document(const Section& document) {
   Settings settings;
   document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication", "cluster_port",
-                  "slowlog", "sentinel", "sentinel_port", "replica_port"});
+                  "slowlog", "sentinel", "sentinel_port", "replica_port", "health"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
   if (const auto section = document.section("access")) read_access(*section, settings);
   if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
   if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
   if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);
+  if (const auto section = document.section("health")) read_health(*section, settings);
   if (const auto section = document.section("slowlog")) read_slow_log(*section, settings);
   if (const auto section = document.section("replication")) read_replication(*section, settings);
   if (const auto section = document.section("sentinel")) settings.sentinel = read_sentinel(*section);

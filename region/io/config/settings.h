@@ -15,6 +15,7 @@
 #include "crdt/base/result.h"
 #include "region/http/protocol/sites.h"
 #include "region/io/security/certificate.h"
+#include "region/request/health.h"
 #include "region/request/request_script.h"
 #include "region/services/slow/log_limits.h"
 #include "topology/topology.h"
@@ -74,6 +75,8 @@ struct Settings {
     Announced announce;
     std::map<std::string, uint8_t> names;  // Maps further service names to their databases.
   } sentinel = {};
+  PingMode ping_mode = PingMode::checks;
+  std::optional<uint64_t> return_wait_s = {};  // see Host::return_wait
 };
 
 // Returns the address at which clients reach the node's `port`. An error names the settings' `section`.

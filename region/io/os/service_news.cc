@@ -21,8 +21,8 @@ std::string state_of_service(const std::string& status, bool& serves, bool& know
   const auto report = nlohmann::json::parse(status, nullptr, false);
   if (!report.is_object()) return "";
   serves = report.value("ready", false);
-  known = serves;
-  if (serves) return "serves";
+  known = report.value("ready_with_any_lag", false);
+  if (known) return serves ? "serves" : "returning: " + report.value("why_not_ready", "");
   if (std::string refusing = report.value("why_refusing", ""); !refusing.empty()) {
     known = true;
     return refusing;

@@ -18,6 +18,8 @@ inline bool would_block() { return errno == EAGAIN || errno == EWOULDBLOCK || er
 bool asks_for_node(const http::Call& call);
 // Whether the call is a health check or a scrape. Such calls are served beyond the connection limit.
 bool is_probe(const http::Call& call);
+// Returns whether the call reads /healthz or /readyz.
+bool is_health_check(const http::Call& call);
 
 struct HttpServer::Connection {
   enum class State : uint8_t {

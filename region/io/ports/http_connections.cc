@@ -37,9 +37,11 @@ bool is_read_of(const http::Call& call, BytesView path) {
 
 }  // namespace
 
-bool is_probe(const http::Call& call) {
-  return is_read_of(call, "/healthz") || is_read_of(call, "/readyz") || is_read_of(call, "/metrics");
+bool is_health_check(const http::Call& call) {
+  return is_read_of(call, "/healthz") || is_read_of(call, "/readyz");
 }
+
+bool is_probe(const http::Call& call) { return is_health_check(call) || is_read_of(call, "/metrics"); }
 
 bool asks_for_node(const http::Call& call) {
   return std::any_of(std::begin(kNodeTargets), std::end(kNodeTargets),

@@ -265,9 +265,22 @@ void HttpServer::carry_out(Connection& connection) {
 }
 
 // A wrong password is answered one second late. An Authorization header overrides a client certificate.
+bool HttpServer::must_use_tls(const Connection& connection, const Access& access) {
+  return !access.is_open() && connection.far && !connection.tls && !access.takes_far_plain();
+}
+
+// Load balancers check a node without TLS and without a password, and learn only the node's state.
+http::Answer HttpServer::answer_health_check(const Connection& connection) {
+  http::Door door;
+  door.may = [](Need need, KeyView) { return need == Need::nothing; };
+  door.state = [this] { return ask({.op = Op::status}, kNodeItself, nullptr); };
+  door.health = health_;
+  return http::answer(connection.call, door);
+}
+
 HttpServer::Caller HttpServer::sign_in(Connection& connection, const Access& access) {
   if (access.is_open()) return {};
-  if (connection.far && !connection.tls && !access.takes_far_plain())
+  if (must_use_tls(connection, access))
     return {{},
             http::failure(403, name_of(Errc::forbidden),
                           "unencrypted connections are taken from the node's own machine only")};
@@ -332,6 +345,10 @@ void HttpServer::refuse_unknown(Connection& connection) {
 http::Answer HttpServer::answer(Connection& connection) {
   if (auto refused = sites_.refuse(connection.call)) return std::move(*refused);
   const std::shared_ptr<const Access> access = this->access();
+  if (is_health_check(connection.call) && must_use_tls(connection, *access))
+    return answer_health_check(connection);
+  // A load balancer sends the client's next connection to a node that can serve it.
+  if (health_ == HealthState::down && !asks_for_node(connection.call)) connection.call.keep_alive = false;
   Caller caller = sign_in(connection, *access);
   if (caller.refusal) return std::move(*caller.refusal);
   if (output_bytes_ > limits_.output_bytes_all_max && !is_probe(connection.call)) return unread();
@@ -365,7 +382,8 @@ http::Answer HttpServer::answer(Connection& connection) {
                         !access->is_open(),
                         sites_.has_console,
                         [this] { return latest_revision()->file.placement; },
-                        [this] { return latest_revision()->file.digest; }};
+                        [this] { return latest_revision()->file.digest; },
+                        health_};
   http::Answer answer = http::answer(connection.call, door);
   const size_t size = answer.body.size();
   const size_t small = is_free ? kSmallNodeAnswer : kSmallAnswer;

@@ -33,6 +33,7 @@
 #include "region/io/os/event_fd.h"
 #include "region/io/ports/client_server.h"
 #include "region/io/ports/shared_answer.h"
+#include "region/request/health.h"
 #include "topology/revision.h"
 #include "wan/io/log_limit.h"
 
@@ -70,6 +71,7 @@ class HttpServer {
 
   // -- for the protocol loop
 
+  void set_health(HealthState state) { health_ = state; }
   // Readable when there are requests.
   int fd() const { return asked_fd_.get(); }
   void take_requests(std::vector<ClientServer::Accepted>& requests);
@@ -142,6 +144,8 @@ class HttpServer {
     Who who;
     std::optional<http::Answer> refusal;  // if set, the request is refused without being examined
   };
+  static bool must_use_tls(const Connection& connection, const Access& access);
+  http::Answer answer_health_check(const Connection& connection);
   Caller sign_in(Connection& connection, const Access& access);
   static std::optional<http::Answer> apply_limits(Connection& connection, const Access& access, Who who);
   void note_unknown(const Connection& connection);
@@ -168,6 +172,7 @@ class HttpServer {
   Instant now_, flush_until_, accept_again_;
 
   SharedAnswer cluster_answer_;
+  std::atomic<HealthState> health_ = HealthState::avoid;
   std::mutex listed_mutex_;
   http::ListedConflicts listed_;  // guarded by listed_mutex_
 

@@ -215,6 +215,7 @@ class RespServer {
   size_t output_bytes_ = 0;                   // the sum of `output_bytes` over all connections
   size_t pushed_bytes_ = 0;                   // bytes published since the last bound_unread_messages()
   Instant now_, next_tick_, started_;
+  uint64_t down_seconds_ = 0;               // This many ticks in a row have found the node `down`.
   std::optional<Instant> pipelines_until_;  // This is set while a drain waits for pipelines.
   struct Redirecting {
     Instant began, heard, looked;

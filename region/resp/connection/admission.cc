@@ -59,6 +59,15 @@ std::optional<Failure> why_not_with_messages(const Command& command, const Sessi
   return "ERR Can't execute '" + Bytes(name) +
          "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
 }
+
+std::optional<Failure> check_health(Session& session, const Node& node) {
+  const region::HealthSigns health = node.health();
+  if (!session.pings.note_ping(health.state, node.ping_mode) || !follows_health(session, node))
+    return std::nullopt;
+  // The failover clients know this code from a Redis server that cannot serve yet.
+  return Failure("LOADING this node is " + Bytes(name_of(health.state)) + ": " +
+                 Bytes(describe(health.reason)) + "; use another region");
+}
 }  // namespace
 
 // Returns whether the command must wait for all earlier commands:
@@ -160,6 +169,10 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
   if (session.queued && command->has(Command::kOnCopies))
     return reject(
         Failure(ErrorCode::not_offered, "'" + Bytes(command->name) + "' cannot be part of a transaction"));
+  if (!command->has(Command::kChecksHealth) || session.queued)
+    session.pings.note_other_command();
+  else if (const auto fault = check_health(session, node_))
+    return reject(*fault);
   if (command->has(Command::kWrite))
     if (const auto fault = pipeline.replies().held.admit_write(*command, words, session, node_)) {
       pipeline.note_refused_write(*command, errc_of(fault->code));

@@ -119,6 +119,7 @@ struct Command {
 
     // These flags name the state of the connection or node that the command controls.
     kAuthenticates = 1ULL << 50,  // may change the connection's user
+    kChecksHealth = 1ULL << 51,   // may fail while applications should use another region
     kSetsQuorum = 1ULL << 52,     // the commands before it have to be answered first
     kOnCopies = 1ULL << 53,  // concerns the copies of finished writes, so it cannot be part of a transaction
     kMutes = 1ULL << 55,     // turns replies off or on

@@ -135,6 +135,13 @@ void write_atoll(Text& out, const Node& node, const json& status) {
                    ",limit=" + region.value("limit", "none"));
 }
 
+// The field `loading` stays 0 in every state, because ioredis sends no commands while that field is 1.
+void write_health(Text& out, const json& status) {
+  out.line("ready", status.value("ready", false) ? 1 : 0);
+  out.line("health", status.value("health", "unknown"));
+  out.line("health_reason", status.value("health_reason", "unknown"));
+}
+
 // The replica port accepts writes, like every port with data.
 void write_role(Text& out, const ShownPort& port, bool shows_primary) {
   out.line("role", port.primary ? "slave" : "master");
@@ -161,7 +168,7 @@ std::string short_info(const region::Response& response, bool signed_in, const S
   }
   out.section("replication", "Replication");
   write_role(out, port, signed_in);
-  out.line("ready", status.is_object() && status.value("ready", false) ? 1 : 0);
+  write_health(out, status.is_object() ? status : json::object());
   if (signed_in && port.mode == "cluster" && out.section("cluster", "Cluster"))
     out.line("cluster_enabled", "1");
   return out.take();
@@ -238,7 +245,7 @@ std::string info_text(const Node& node, const region::Response& response, const 
   }
   if (out.section("replication", "Replication")) {
     write_role(out, port, true);
-    out.line("ready", status.value("ready", false) ? 1 : 0);
+    write_health(out, status);
     out.line("connected_slaves", uint64_t{0});
     out.line("master_repl_offset", uint64_t{0});
   }

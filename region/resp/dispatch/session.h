@@ -17,6 +17,7 @@
 #include "region/request/request_access.h"
 #include "region/resp/dispatch/acl_log.h"
 #include "region/resp/dispatch/monitors.h"
+#include "region/resp/dispatch/ping_check.h"
 #include "region/resp/dispatch/shown_maps.h"
 #include "region/resp/dispatch/statistics.h"
 #include "region/resp/dispatch/subscriber.h"
@@ -59,6 +60,7 @@ struct Session {
   bool is_default = false;   // The client has run a command as `default` without authenticating.
   bool has_guessed = false;  // A port that needs no password has ignored a wrong one, and checks no more.
   bool has_asked_sentinel = false;
+  PingCheck pings;
   region::Seat seat;     // counts this connection against its user's limit
   uint8_t r = 0, w = 0;  // 0 selects the topology's quorum; w may have region::kSloppy added
   uint8_t database = 0;
@@ -126,6 +128,8 @@ struct Node {
   bool strict = true;      // an acknowledged write is synced
   bool stretched = false;  // The cluster refuses weak quorums.
   std::string sockets_by;  // the system interface for socket I/O, such as "epoll"
+  region::PingMode ping_mode = region::PingMode::checks;
+  std::function<region::HealthSigns()> health = [] { return region::HealthSigns(); };
   std::function<NodeFigures()> figures;
   std::function<uint64_t()> wall_us = [] { return uint64_t{0}; };  // microseconds since 1970
   std::shared_ptr<Room> room = std::make_shared<Room>();           // the memory budget of all connections
@@ -187,5 +191,15 @@ struct Node {
   std::function<std::string(RegionId)> region_name;
   std::function<std::string(NodeNumber)> region_of;  // the name of a node's region
 };
+
+// Returns whether the client is better off in another region while this node is `returning` or `down`.
+// Subscribers, and clients that have chosen weak quorums or stale reads, are still served. The clients of
+// the other Redis ports stay in their region.
+inline bool follows_health(const Session& session, const Node& node) {
+  const bool is_weak = (session.r != 0 && session.r < node.r) || (session.w != 0 && session.w < node.w) ||
+                       (session.w & region::kSloppy) != 0 || session.on_behind == region::OnBehind::stale;
+  return session.id != 0 && session.endpoint.role == Role::primary && !session.endpoint.is_cluster_port &&
+         !session.subscriber && !is_weak;
+}
 
 }  // namespace atolldb::resp

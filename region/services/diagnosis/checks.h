@@ -46,6 +46,11 @@ Lines find_healing(const topology::Topology& file, const Reports& nodes);
 // fixed home are meant to stay out of the ring.
 Lines find_orders(const Reports& nodes, const std::set<std::string>& forwarders = {});
 
+// These name the nodes that report a hung disk, the health `down`, and the health `returning`.
+Lines find_hung_disks(const Reports& nodes);
+Lines find_down_nodes(const Reports& nodes);
+Lines find_returning_nodes(const Reports& nodes);
+
 // Names the regions that may have lost acknowledged writes, and the command that accepts the loss.
 Lines find_lost_writes(const Reports& nodes);
 // Names the nodes that run but cannot recover, what they wait for, and the way out.

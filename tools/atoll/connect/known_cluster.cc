@@ -29,9 +29,12 @@ NodeState state_of(const NodeAnswer& answer) {
     state.detail = "its status is not what this atoll understands; are both of one build?";
     return state;
   }
-  state.ready = status["ready"].get<bool>();
+  state.ready = status.value("ready_with_any_lag", status["ready"].get<bool>());
+  state.is_opening = status.value("health", "") == "returning" && status.value("start", 0U) <= 1;
+  state.detail = status.value("why_not_ready", "");
+  if (state.ready || !state.detail.empty()) return state;
+  // A node before version 0.8 does not say why it is not ready.
   const auto standing = status.value("standing", nlohmann::json());
-  if (state.ready) return state;
   state.detail = "its node state is " + standing.dump();
   if (status.value("catching_up", false))
     state.detail = "it is catching up with the writes that it has missed";

@@ -41,8 +41,9 @@ using Statuses = std::map<NodeNumber, nlohmann::ordered_json>;
 // Holds the parts of a node's status that say whether the node serves.
 struct NodeState {
   bool answers = false;
-  bool ready = false;  // The node takes part in quorums.
-  std::string detail;  // Says why the node does not answer or is not ready.
+  bool ready = false;       // The node takes part in quorums. Its region may still be returning.
+  bool is_opening = false;  // The node is new, and its health checks fail until it has caught up.
+  std::string detail;       // Says why the node does not answer or is not ready.
 };
 
 struct RevisionSearch {

@@ -138,7 +138,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http, scheme: @SCHEME@}
+            httpGet: {path: "/readyz?lag=any", port: http, scheme: @SCHEME@}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

@@ -216,7 +216,8 @@ Status DevCluster::wait_until_serving(const NodeList& nodes, Duration limit, con
         if (Status applied = apply_cuts_to(*waiting[i]); !applied) return applied;
         uncut.erase(pending);
       }
-      if (states[i].ready || (states[i].answers && is_alone(*waiting[i]))) continue;
+      if ((states[i].ready && !states[i].is_opening) || (states[i].answers && is_alone(*waiting[i])))
+        continue;
       still.push_back(waiting[i]);
       detail = waiting[i]->name + ": " + states[i].detail;
     }

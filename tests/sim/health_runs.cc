@@ -1,0 +1,224 @@
+#include "tests/sim/health_runs.h"
+
+#include <algorithm>
+#include <initializer_list>
+
+#include "tests/sim/stage.h"
+
+namespace atolldb::sim {
+namespace {
+
+using region::HealthState;
+
+// Two regions. The first region has the outages, and the machine `abroad` belongs to the second.
+class OutageStage : public Stage {
+ public:
+  explicit OutageStage(uint64_t seed) : OutageStage(options(seed, 2, 3)) {}
+  explicit OutageStage(const WorldOptions& chosen) : Stage(chosen), abroad(chosen.nodes) {
+    expect(world.run_until([this] { return count(HealthState::serving) == world.options().nodes; },
+                           Duration::seconds(10)),
+           "a new region is not ready");
+  }
+
+  HealthState state(uint32_t machine) { return world.engine(machine).health().state; }
+  // Counts the running nodes of the first region that are in this state.
+  uint32_t count(HealthState wanted) {
+    uint32_t found = 0;
+    for (uint32_t i = 0; i < world.options().nodes; ++i)
+      found += world.serves(i) && state(i) == wanted ? 1 : 0;
+    return found;
+  }
+  bool reaches(uint32_t machine, HealthState wanted, int64_t seconds) {
+    return world.run_until([&] { return state(machine) == wanted; }, Duration::seconds(seconds));
+  }
+  void kill(std::initializer_list<uint32_t> machines) {
+    for (const uint32_t machine : machines) world.kill(machine, false);
+  }
+  void start(std::initializer_list<uint32_t> machines) {
+    for (const uint32_t machine : machines) world.start(machine);
+  }
+  // Writes a backlog abroad, whose last value is that of the key "stock", and slows the links that carry it.
+  void write_backlog(int values) {
+    for (uint32_t from = abroad; from < world.machines(); ++from)
+      for (uint32_t to = 0; to < abroad; ++to) world.slow_down(from, to, 500'000);
+    const Bytes page(100'000, 'x');
+    for (int i = 0; i < values; ++i) set(abroad, "page " + std::to_string(i), page);
+    set(abroad, "stock", "2");
+  }
+  // Expects that the first region is ready soon after it has the backlog, and not before.
+  void expect_return_after_backlog() {
+    const auto has_backlog = [this] {
+      for (uint32_t i = abroad; i < world.machines(); ++i)
+        if (status(i)["regions"].begin()->at("lag_entries") != 0) return false;
+      return true;
+    };
+    const Instant began = world.now();
+    expect(world.run_until([&] { return count(HealthState::serving) > 0 || has_backlog(); },
+                           Duration::seconds(55)),
+           "the backlog does not arrive");
+    expect(has_backlog(), "a region is ready without the writes that it has missed");
+    expect(world.now() - began > Duration::seconds(5), "the backlog was too small");
+    expect(world.run_until([this] { return count(HealthState::serving) > 0; }, Duration::seconds(3)),
+           "a region that has caught up is not ready");
+    expect(call(0, {.op = region::Op::get, .key = "stock"}).value == "2", "a ready region serves old data");
+  }
+  // Runs for this long, and expects that no running node of the first region turns applications away.
+  void expect_in_service(int64_t seconds, const std::string& when) {
+    const auto is_out = [this] { return count(HealthState::down) + count(HealthState::returning) > 0; };
+    expect(!world.run_until(is_out, Duration::seconds(seconds)), "a node turns applications away " + when);
+  }
+
+  const uint32_t abroad;
+};
+
+}  // namespace
+
+void quorum_is_lost_and_returns(uint64_t seed) {
+  OutageStage at(seed);
+  at.kill({1, 2});
+  expect(at.reaches(0, HealthState::down, 5), "a node without a quorum is not down");
+  at.write_backlog(100);
+  at.start({1});
+  at.expect_return_after_backlog();
+
+  WorldOptions larger = Stage::options(seed, 2, 5);
+  larger.n = 3, larger.r = larger.w = 2, larger.partitions = 32;
+  OutageStage partly(larger);
+  const auto replicas = partly.world.ring(0).replicas(PartitionId{0});
+  partly.kill({partly.world.machine(replicas[0]), partly.world.machine(replicas[1])});
+  partly.world.run_for(Duration::seconds(5));
+  expect(partly.count(HealthState::down) == 3, "a region that lacks some quorums keeps its applications");
+  partly.kill({5, 6, 7, 8, 9});
+  partly.world.run_for(Duration::seconds(7));
+  expect(partly.count(HealthState::down) + partly.count(HealthState::returning) == 0,
+         "a region with most quorums turns applications away although no other region serves");
+}
+
+void region_returns_with_backlog(uint64_t seed) {
+  OutageStage at(seed);
+  at.kill({0, 1, 2});
+  at.write_backlog(200);
+  at.start({0, 1, 2});
+  at.expect_return_after_backlog();
+}
+
+void paused_region_returns(uint64_t seed) {
+  OutageStage at(seed);
+  // The first node has the heartbeats of the others in its queue, and resumes before them.
+  at.world.pause(0);
+  at.world.run_for(Duration::millis(300));
+  at.world.pause(1);
+  at.world.pause(2);
+  at.world.run_for(Duration::seconds(12));
+  at.write_backlog(100);
+  at.world.resume(0);
+  at.world.run_for(Duration::millis(300));
+  at.world.resume(1);
+  at.world.resume(2);
+  at.world.run_for(Duration::millis(100));
+  at.expect_return_after_backlog();
+}
+
+void disks_hang(uint64_t seed) {
+  OutageStage at(seed);
+  const auto write_for = [&](int seconds) {
+    for (int i = 0; i < seconds * 5; ++i) {
+      at.world.request(0, {.op = region::Op::set, .key = "order " + std::to_string(i), .value = "paid"},
+                       [](const region::Response*) {});
+      at.world.run_for(Duration::millis(200));
+    }
+  };
+  at.world.set_sync_time(2, Duration::seconds(3'600));
+  write_for(7);
+  expect(at.world.engine(2).health().reason == region::HealthReason::disk_hung, "a hung disk is not named");
+  expect(at.count(HealthState::serving) == 2, "one hung disk takes other nodes out of service");
+  at.world.set_sync_time(1, Duration::seconds(3'600));
+  write_for(8);
+  expect(at.count(HealthState::down) == 3, "a region with two hung disks is not down");
+  at.world.set_sync_time(1, Duration::micros(150));
+  at.world.set_sync_time(2, Duration::micros(150));
+  expect(at.wait([&] { return at.count(HealthState::serving) == 3; }),
+         "a region with working disks stays out");
+}
+
+void serving_region_stays_ready(uint64_t seed) {
+  OutageStage at(seed);
+  for (uint32_t i = 0; i < 3; ++i) {
+    at.world.drain(i);
+    at.expect_in_service(5, "while a node stops");
+    at.start({i});
+    at.world.run_for(Duration::millis(400));  // The node has to hear a heartbeat first.
+    at.expect_in_service(5, "after a rolling restart");
+    expect(at.count(HealthState::serving) == 3, "a restarted node is not ready");
+  }
+  const auto is_unready = [&] { return at.count(HealthState::serving) < 3; };
+  const auto each_link = [&](const auto& change) {
+    for (uint32_t a = 0; a < 3; ++a)
+      for (uint32_t b = 3; b < 6; ++b) change(a, b);
+  };
+  each_link([&](uint32_t a, uint32_t b) { at.world.cut(a, b); });
+  expect(!at.world.run_until(is_unready, Duration::seconds(60)),
+         "a region that is cut off is not ready (G2)");
+  at.write_backlog(100);
+  each_link([&](uint32_t a, uint32_t b) { at.world.join(a, b); });
+  expect(!at.world.run_until(is_unready, Duration::seconds(30)), "lag takes a serving region out");
+  at.kill({2});
+  at.expect_in_service(10, "after one node has died");
+}
+
+void survivor_dies_during_return(uint64_t seed) {
+  OutageStage at(seed);
+  const auto is_ready_soon = [&] {
+    return at.world.run_until([&] { return at.count(HealthState::serving) > 0; }, Duration::seconds(6));
+  };
+  at.kill({0, 1, 2});
+  at.write_backlog(200);
+  at.start({0, 1, 2});
+  at.world.run_for(Duration::seconds(4));
+  expect(at.count(HealthState::returning) == 3, "a region with a backlog is not returning");
+  at.kill({3, 4, 5});
+  expect(is_ready_soon(), "the only region with a quorum is not ready");
+  at.kill({0, 1, 2});
+  at.start({0, 1, 2, 3, 4, 5});
+  expect(at.world.run_until(
+             [&] { return at.count(HealthState::serving) > 0 || at.state(3) == HealthState::serving; },
+             Duration::seconds(6)),
+         "no region is ready after all regions have restarted");
+}
+
+void quorum_flaps(uint64_t seed) {
+  OutageStage at(seed);
+  int returns = 0;
+  bool was_ready = false;
+  const auto count_returns = [&] {
+    const bool is_ready = at.count(HealthState::serving) > 0;
+    returns += is_ready && !was_ready ? 1 : 0;
+    was_ready = is_ready;
+    return false;
+  };
+  for (int flap = 0; flap < 12; ++flap) {
+    at.kill({1, 2});
+    at.world.run_for(Duration::seconds(5));
+    was_ready = false;
+    at.start({1, 2});
+    at.world.run_until(count_returns, Duration::seconds(5));
+  }
+  expect(returns <= 3, "a flapping region has returned " + std::to_string(returns) + " times");
+  expect(at.reaches(0, HealthState::serving, 30), "a region that has become stable stays out");
+}
+
+void cut_off_site_is_down(uint64_t seed) {
+  WorldOptions options = Stage::options(seed, 1, 3);
+  options.stretched = options.by_slots = true;
+  OutageStage at(options);
+  at.world.cut(0, 1);
+  at.world.cut(0, 2);
+  expect(at.reaches(0, HealthState::down, 5), "a site that is cut off is not down");
+  expect(at.reaches(1, HealthState::serving, 5), "the other sites are not ready");
+  at.world.join(0, 1);
+  at.world.join(0, 2);
+  expect(!at.reaches(0, HealthState::returning, 10) && at.state(0) == HealthState::serving,
+         "a site does not serve at once after a cut");
+}
+
+}  // namespace atolldb::sim

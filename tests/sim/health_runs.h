@@ -1,0 +1,26 @@
+#pragma once
+// Runs that follow the health of nodes through outages (rule 109 of docs/internals/replication.md). They are
+// a part of failover_runs(), and throw std::runtime_error if an expectation does not hold.
+
+#include <cstdint>
+
+namespace atolldb::sim {
+
+// The last node of a region is `down` within 5 s. So are the nodes of a region that lacks some quorums.
+void quorum_is_lost_and_returns(uint64_t seed);
+// A region is ready only after it has fetched 20 MB over a slow link, and within 3 s after that.
+void region_returns_with_backlog(uint64_t seed);
+// The same holds for a region whose processes were paused, and have old heartbeats in their queues.
+void paused_region_returns(uint64_t seed);
+// One hung disk makes its node `avoid`, and two make the region `down` within 8 s.
+void disks_hang(uint64_t seed);
+// A rolling restart, a killed node, a cut and lasting lag take no region out of service.
+void serving_region_stays_ready(uint64_t seed);
+// A region is ready within 6 s after the survivor has died, and after all regions have restarted.
+void survivor_dies_during_return(uint64_t seed);
+// A region whose quorum comes and goes every 5 s returns at most three times in two minutes.
+void quorum_flaps(uint64_t seed);
+// A site of a stretched cluster is `down` while it is cut off, and is never `returning`.
+void cut_off_site_is_down(uint64_t seed);
+
+}  // namespace atolldb::sim
