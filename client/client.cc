@@ -37,6 +37,28 @@ CoreConfig core_config(const Options& options) {
   return config;
 }
 
+// Returns the home region, if it is known, and then the other regions that the program has listed.
+Result<std::vector<RegionId>> named_regions(const topology::Topology& topology, std::optional<RegionId> home,
+                                            const std::vector<std::string>& listed) {
+  if (topology.is_stretched() && !listed.empty())
+    return {Errc::invalid,
+            "found a list of regions, expected none, because a stretched cluster is one region"};
+  if (!home && topology.regions.size() == 1) home = topology.regions.front().id;
+  std::vector<RegionId> regions;
+  if (home) regions.push_back(*home);
+  for (const std::string& name : listed) {
+    const topology::Region* found = topology.find_region(name);
+    if (found == nullptr)
+      return {Errc::not_found, "the list of regions names '" + name +
+                                   "', which is not in the topology; it has " +
+                                   joined(locations_of(topology))};
+    if (std::ranges::count(listed, name) > 1)
+      return {Errc::invalid, "the list of regions names '" + name + "' twice; name each region once"};
+    if (found->id != home) regions.push_back(found->id);
+  }
+  return regions;
+}
+
 }  // namespace
 
 Client::Client(std::unique_ptr<Loop> loop, RegionId region, const Options& options)
@@ -51,7 +73,8 @@ Client::~Client() {
   if (loop_->forked()) (void)loop_.release();
 }
 
-Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology, const Options& options) {
+Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology, const Options& options,
+                                             const Quorum& quorum, const Failover& failover) {
   if (topology.is_stretched() && options.retry_unknown_writes)
     return {
         Errc::invalid,
@@ -78,34 +101,46 @@ Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology,
                                    "' in the topology; it has " + joined(locations_of(topology))};
     home = found->id;
   }
-  config.regions = by_declared_distance(topology, home.value_or(RegionId{}));
-  auto loop = Loop::start(config, topology, std::move(*key));
+  auto named = named_regions(topology, home, failover.regions);
+  if (!named) return named.error();
+  config.regions = std::move(*named);
+  auto loop = Loop::start(config, topology, std::move(*key), node ? Loop::OnMove() : failover.on_move);
   if (!loop) return loop.error();
-  if (!home && topology.regions.size() > 1) {
-    config.regions = by_measured_distance(**loop);
-    (*loop)->set_regions(config.regions);
+  std::vector<RegionId> order = config.regions;
+  if (order.empty()) {
+    RoundTrips round_trips = measure_round_trips(**loop);
+    order = by_round_trips(topology, round_trips);
+    (*loop)->set_round_trips(std::move(round_trips));
   }
-  std::unique_ptr<Client> client(new Client(std::move(*loop), config.regions.front(), options));
+  std::unique_ptr<Client> client(new Client(std::move(*loop), order.front(), options));
   client->target_.node = node;
-  return client;
-}
-
-Result<std::unique_ptr<Client>> Client::open(const std::string& topology_file, const Options& options) {
-  return open(topology_file, options, Quorum());
-}
-
-Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology, const Options& options,
-                                             const Quorum& quorum) {
-  auto client = open(topology, options);
-  if (client) (*client)->quorum_ = quorum;
+  client->quorum_ = quorum;
   return client;
 }
 
 Result<std::unique_ptr<Client>> Client::open(const std::string& topology_file, const Options& options,
-                                             const Quorum& quorum) {
+                                             const Quorum& quorum, const Failover& failover) {
   const auto topology = topology::load(topology_file);
   if (!topology) return topology.error();
-  return open(*topology, options, quorum);
+  return open(*topology, options, quorum, failover);
+}
+
+Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology, const Options& options) {
+  return open(topology, options, Quorum(), Failover());
+}
+
+Result<std::unique_ptr<Client>> Client::open(const std::string& topology_file, const Options& options) {
+  return open(topology_file, options, Quorum(), Failover());
+}
+
+Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology, const Options& options,
+                                             const Quorum& quorum) {
+  return open(topology, options, quorum, Failover());
+}
+
+Result<std::unique_ptr<Client>> Client::open(const std::string& topology_file, const Options& options,
+                                             const Quorum& quorum) {
+  return open(topology_file, options, quorum, Failover());
 }
 
 bool Client::send(Request&& request, const Target& target, Callback callback) {

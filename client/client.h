@@ -14,6 +14,7 @@
 #include <string>
 
 #include "client/caller.h"
+#include "client/failover.h"
 #include "client/reply.h"
 #include "client/target.h"
 #include "crdt/base/result.h"
@@ -24,7 +25,7 @@ namespace atolldb::client {
 
 struct Options {
   std::string region = {};            // the home region; empty: the nearest by ping
-  bool any_region = false;            // while the home region does not answer, go on in the next nearest one
+  bool any_region = false;            // While the home region cannot serve, use the next nearest one.
   std::string node = {};              // ask this node only; then `region` is its region
   bool wait_for_nodes = true;         // If false, a call is rejected at once when no node can be reached.
   uint8_t database = 0;               // the database of all keys, 0 to 15
@@ -45,9 +46,10 @@ class Loop;
 
 class Client final : public Caller {
  public:
-  // Connects lazily. If no region is given, spends up to two seconds finding the nearest one. Fails with
-  // Errc::not_found for an unknown region or node, with Errc::io if no thread or socket is available or the
-  // key file is unreadable, and with Errc::invalid if that file holds no key.
+  // Connects lazily, or with any_region in the background. If no region is given, spends up to two seconds
+  // finding the nearest one. Fails with Errc::not_found for an unknown region or node, with Errc::io if no
+  // thread or socket is available or the key file is unreadable, and with Errc::invalid if that file holds no
+  // key.
   static Result<std::unique_ptr<Client>> open(const topology::Topology& topology, const Options& options);
   // This overload loads the topology from a file. A bad file yields Errc::invalid or Errc::io.
   static Result<std::unique_ptr<Client>> open(const std::string& topology_file, const Options& options);
@@ -56,6 +58,12 @@ class Client final : public Caller {
                                               const Quorum& quorum);
   static Result<std::unique_ptr<Client>> open(const std::string& topology_file, const Options& options,
                                               const Quorum& quorum);
+  // This overload also sets the order of the regions, and a callback for moves between regions. It fails
+  // with Errc::not_found for an unknown region, and with Errc::invalid for a region that is listed twice.
+  static Result<std::unique_ptr<Client>> open(const topology::Topology& topology, const Options& options,
+                                              const Quorum& quorum, const Failover& failover);
+  static Result<std::unique_ptr<Client>> open(const std::string& topology_file, const Options& options,
+                                              const Quorum& quorum, const Failover& failover);
   // Completes all requests in flight with the outcome `rejected` or `unknown`.
   ~Client() override;
 
@@ -67,7 +75,7 @@ class Client final : public Caller {
   region::Response call(region::Request&& request, const Target& target);
   region::Response call(region::Request&& request);
 
-  RegionId region() const;       // the home region
+  RegionId region() const;       // the home region when the client was opened
   uint64_t retries() const;      // attempts beyond the first of each request
   uint64_t hedges() const;       // the retries that were hedged reads
   uint32_t deadline_ms() const;  // each call's timeout

@@ -58,8 +58,7 @@ Core::Core(const CoreConfig& config, const topology::Topology& topology)
       routes_(topology),
       dice_(config.seed),
       hedges_(topology.regions.size()),
-      absences_(topology.regions.size()) {
-  ensure(!config.regions.empty(), "a client needs a region to ask");
+      regions_(topology, config.regions, config.any_region) {
   ensure(config.in_flight_max <= kSlotsMax, "in_flight_max does not fit a correlation number");
   ensure(config.connections_per_node > 0, "a client needs a connection");
   sign_.op = region::Op::ping;
@@ -71,11 +70,7 @@ void Core::adopt(const topology::Topology& topology) {
   routes_.adopt(topology);
   guards_.resize(topology.regions.size());
   hedges_.grow(topology.regions.size());
-  absences_.grow(topology.regions.size());
-  for (const topology::Region& region : topology.regions) {
-    if (is_gone(region)) absences_.forget(region.id);
-    if (raw(region.id) >= topology_->regions.size()) config_.regions.push_back(region.id);
-  }
+  regions_.adopt(now_, topology);
   topology_ = &topology;
   for (const topology::Node& node : topology.nodes) {
     if (std::ranges::count(nodes_, node.number) > 0) continue;
@@ -91,11 +86,6 @@ void Core::adopt(const topology::Topology& topology) {
 }
 
 NodeNumber Core::node_of(LinkId link) const { return nodes_[link.index / config_.connections_per_node]; }
-
-void Core::set_regions(std::vector<RegionId> nearest_first) {
-  ensure(!nearest_first.empty(), "a client needs a region to ask");
-  config_.regions = std::move(nearest_first);
-}
 
 // ---- slots
 
@@ -127,9 +117,9 @@ void Core::prepare(Instant now, Slot& slot, region::Request&& request, const Tar
   slot.behinds = 0;
   slot.tries = slot.failures = 0;
   slot.may_hedge = false;
-  slot.rank = first_rank();
   slot.tried = 0;
   slot.first_sequence = slot.sequence + 1;
+  slot.called_at = now;
   slot.deadline = now + Duration::millis(std::min(request.deadline_ms, region::kDeadlineMaxMs));
   slot.target = target;
   slot.request = std::move(request);
@@ -140,7 +130,7 @@ void Core::prepare(Instant now, Slot& slot, region::Request&& request, const Tar
   slot.last_code = Errc::unavailable;
   slot.region = target.node     ? topology_->find(*target.node)->region
                 : target.region ? *target.region
-                                : config_.regions[slot.rank];
+                                : first_region(slot);
   slot.partition = topology_->placement.place(slot.request.key).partition;
 }
 
@@ -156,6 +146,7 @@ bool Core::submit(Instant now, region::Request&& request, const Target& target, 
   Slot& slot = slots_[index];
   prepare(now, slot, std::move(request), target);
   slot.callback = std::move(callback);
+  if (target.elsewhere) regions_.begin_polls();
   if (region::encoded_bytes_max(slot.request) + kFrameSlackBytes > region::kClientFrameBytesMax ||
       slot.request.args.size() > region::kClientFrameItemsMax) {
     fail(index, Errc::too_large,
@@ -183,7 +174,7 @@ void Core::prefer_site() {
 }
 
 // Picks the link for the next attempt in the order of Routes. Skips nodes that failed in this round or cannot
-// be connected to now. Nodes that left an attempt unanswered come last.
+// be connected to now. Nodes that left an attempt unanswered, or that lack a quorum, come last.
 std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane) {
   if (slot.target.node)
     order_.assign(1, *slot.target.node);
@@ -198,7 +189,7 @@ std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane)
     const Link& link = links_[index];
     if ((slot.tried >> (places_[raw(node)] & 63)) & 1) continue;
     if (link.state == LinkState::closed && now < link.retry_at) continue;
-    if (now >= link.avoid_until && !link.silent) return index;
+    if (now >= link.avoid_until && !link.silent && !link.lacks_quorum) return index;
     if (!second_best) second_best = index;
   }
   return second_best;
@@ -207,6 +198,7 @@ std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane)
 void Core::route(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   if (now >= slot.deadline) return expire(index);
+  if (may_move(slot)) leave_closed_region(slot);
   if (const auto link = pick(now, slot, index % config_.connections_per_node))
     return enqueue(now, index, *link);
   end_round(now, index);
@@ -223,9 +215,8 @@ void Core::end_round(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   slot.tried = 0;
   const bool has_left = !has_region(*topology_, slot.region);
-  if (config_.any_region && !slot.target.node && !slot.target.region && !has_left && is_lost(slot.region))
-    absences_.leave(now, slot.region, slot.request.key);
-  if (next_region(slot)) return route(now, index);
+  blame_region(now, slot);
+  if (may_move(slot) && (leave_closed_region(slot) || to_next_region(slot))) return route(now, index);
   if (has_left && !has_region(*topology_, slot.region)) {
     doubts_topology_ = true;  // A new region may reuse the departed region's name.
     return fail(index, Errc::unavailable,
@@ -236,22 +227,6 @@ void Core::end_round(Instant now, uint32_t index) {
   if (for_good || slot.question || !(config_.wait_for_nodes || may_yet_answer(slot)))
     return fail(index, slot.last_code, last_words(slot));
   wait(now, index);
-}
-
-bool Core::next_region(Slot& slot) {
-  const bool bound = slot.target.node || slot.target.region || (slot.maybe_happened && slot.request.id);
-  return !bound && config_.any_region && to_next_rank(slot);
-}
-
-// Moves the slot to the next nearest available region. After the last one, wraps around and returns false.
-bool Core::to_next_rank(Slot& slot) {
-  const size_t begin = slot.rank + 1;
-  for (slot.rank = begin; slot.rank < config_.regions.size(); ++slot.rank)
-    if (may_ask(config_.regions[slot.rank])) break;
-  const bool found = slot.rank < config_.regions.size();
-  if (!found) slot.rank = first_rank();
-  slot.region = config_.regions[slot.rank];
-  return found;
 }
 
 void Core::enqueue(Instant now, uint32_t index, uint32_t link) {
@@ -338,7 +313,7 @@ void Core::open(Instant now, uint32_t index) {
 }
 
 void Core::mark_ready(uint32_t link) {
-  const bool idle = links_[link].queue.empty() && !links_[link].wants_sign;
+  const bool idle = links_[link].queue.empty() && !links_[link].wants_sign && !links_[link].wants_health;
   if (links_[link].ready || links_[link].state != LinkState::up || idle) return;
   links_[link].ready = true;
   ready_.push_back(LinkId{link});
@@ -360,6 +335,8 @@ void Core::handle_link_up(Instant now, LinkId id) {
   link.guarding_asked_at = Instant{INT64_MIN / 2};
   link.patience = patience_for(now - link.opened_at);  // the handshake takes two round trips or more
   link.watched = false;
+  // The node may have restarted since its last report.
+  if (config_.any_region && id.index % config_.connections_per_node == 0) link.wants_health = true;
   if (link.silent) {  // The new connection does not prove that the node responds.
     watch(now, id.index);
     ask_for_sign(now, id.index);
@@ -370,15 +347,20 @@ void Core::handle_link_up(Instant now, LinkId id) {
 void Core::handle_link_down(Instant now, LinkId id, const std::string& why, Errc code) {
   now_ = now;
   Link& link = links_[id.index];
+  // A failed probe does not keep calls from trying the link, so that they learn why it fails.
+  const bool was_probe = config_.any_region && link.state == LinkState::opening && link.queue.empty();
   link.state = LinkState::closed;
-  link.wants_sign = false;
-  link.retry_at = now + doubled(kReconnectMin, link.failures++, kReconnectMax);
+  link.wants_sign = link.wants_health = link.lacks_quorum = false;
+  link.health_asked_at.reset();
+  const Instant retry_at = now + doubled(kReconnectMin, link.failures++, kReconnectMax);
+  if (!was_probe) link.retry_at = retry_at;
   doubts_topology_ = doubts_topology_ || link.failures > kFailuresOfMoved;
   link.watched = link.silent;  // Requests avoid a silent node, so only this timer reconnects to it.
-  link.watch_due = link.retry_at;
+  link.watch_due = retry_at;
   if (link.watched) watch_next_ = std::min(watch_next_, link.watch_due);
   link.queue.clear();
   routes_.forget_coordinator(node_of(id));
+  note_unreachable(now, id.index);
   const std::string what = describe(node_of(id)) + ": " + why;
   for (uint32_t index = 0; index < slots_.size(); ++index) {
     const Slot& slot = slots_[index];
@@ -397,11 +379,17 @@ Bytes Core::take_frame(Instant now, LinkId id) {
   if (link.state != LinkState::up) return {};
   outgoing_.clear();
   if (std::exchange(link.wants_sign, false)) outgoing_.push_back(&sign_);
+  if (std::exchange(link.wants_health, false)) {
+    outgoing_.push_back(&ask_health_);
+    link.health_asked_at = now;
+  }
   size_t bytes = kFrameSlackBytes, items = 0, taken = 0;
   for (; taken < link.queue.size(); ++taken) {
     Slot& slot = slots_[link.queue[taken]];
     if (slot.state != State::queued || slot.link != id.index) continue;  // answered or moved meanwhile
-    if (outgoing_.size() == region::kClientFrameMessagesMax || ask_what_is_guarded(now, link, slot)) break;
+    if (outgoing_.size() == region::kClientFrameMessagesMax || ask_what_is_guarded(now, link, slot) ||
+        is_held(slot))
+      break;
     bytes += region::encoded_bytes_max(slot.request);
     items += slot.request.args.size();
     const bool full = bytes > kFrameFillBytes || items > region::kClientFrameItemsMax ||

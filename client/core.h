@@ -24,8 +24,8 @@
 //
 // A node that is silent while it owes answers is asked for a sign of life; one that gives none within the
 // same time again is left, long before the system notices that a machine is gone. A connection that stays
-// silent is replaced by a new one, until the node is heard again. With any_region, a region of which every
-// node is lost or silent is left as a whole until it answers a read again (absences.h).
+// silent is replaced by a new one, until the node is heard again. With any_region, the core also probes the
+// health of the nodes, and region_watch.h decides which region gets the calls.
 //
 // Bounds: in_flight_max requests; timers are a small multiple of that.
 
@@ -36,8 +36,8 @@
 #include <utility>
 #include <vector>
 
-#include "client/absences.h"
 #include "client/hedges.h"
+#include "client/region_watch.h"
 #include "client/routes.h"
 #include "client/target.h"
 #include "crdt/base/bytes.h"
@@ -53,9 +53,11 @@ inline constexpr uint32_t kSlotBits = 20;  // of a correlation number; the rest 
 inline constexpr uint32_t kSlotsMax = 1u << kSlotBits;
 
 struct CoreConfig {
-  std::vector<RegionId> regions;  // nearest first; only the first one is asked unless any_region
-  bool any_region = false;        // with every node of a region failing, go on in the next
-  bool wait_for_nodes = true;     // false: rejected at once when no node can be reached
+  // These regions are preferred in this order, and the first one is the home region. If the list is empty,
+  // set_round_trips() chooses the home region.
+  std::vector<RegionId> regions;
+  bool any_region = false;     // with every node of a region failing, go on in the next
+  bool wait_for_nodes = true;  // false: rejected at once when no node can be reached
   bool retry_unknown_writes = false;
   Duration attempt_timeout = Duration::millis(1'000);
   Duration backoff_min = Duration::millis(2);
@@ -82,8 +84,9 @@ struct Completion {
 
 class Core {
  public:
-  // The core's own pings ask for a sign of life, or for the writes that a region guards.
-  static constexpr uint64_t kSignCorrelation = UINT64_MAX, kGuardingCorrelation = UINT64_MAX - 1;
+  // The core's own pings ask for a sign of life, for the writes that a region guards, or for health.
+  static constexpr uint64_t kSignCorrelation = UINT64_MAX, kGuardingCorrelation = UINT64_MAX - 1,
+                            kHealthCorrelation = UINT64_MAX - 2;
 
   // `topology` outlives the core, or its next adopt().
   Core(const CoreConfig& config, const topology::Topology& topology);
@@ -102,7 +105,7 @@ class Core {
   // refuses this client.
   void handle_link_down(Instant now, LinkId link, const std::string& why, Errc code = Errc::unavailable);
   void handle_tick(Instant now);
-  void set_regions(std::vector<RegionId> nearest_first);
+  void set_round_trips(Instant now, const RoundTrips& round_trips) { regions_.start_with(now, round_trips); }
   // The cluster uses another file. `topology` comes from learned_topology(), and the previous one still
   // exists.
   void adopt(const topology::Topology& topology);
@@ -115,6 +118,7 @@ class Core {
   std::vector<LinkId> take_ready();            // links that are up and have something to send
   Bytes take_frame(Instant now, LinkId link);  // the next frame for a ready link; empty: nothing more
   std::vector<Completion> take_completions();
+  std::vector<Move> take_moves() { return regions_.take_moves(); }
   Instant next_deadline();
 
   // An answer has named a node that is not in the topology, or one of its nodes is not where it says.
@@ -126,7 +130,7 @@ class Core {
   size_t in_flight() const { return slots_.size() - free_.size() - questions_; }
   uint64_t retries() const { return retries_; }  // attempts beyond the first, since the start
   uint64_t hedges() const { return hedged_; }    // those of them that were reads waiting elsewhere
-  bool is_away(RegionId region) const { return absences_.away(region); }
+  bool is_away(RegionId region) const { return regions_.has_left(region); }
 
  private:
   enum class State : uint8_t { unused, queued, sent, waiting };
@@ -135,20 +139,19 @@ class Core {
   struct Slot {
     State state = State::unused;
     bool maybe_happened = false;  // an attempt left whose fate is open
-    bool question = false;        // ours: is the region of its target back?
+    bool question = false;        // This is the core's own trial read of a region.
     bool may_hedge = false;       // its timer is not the attempt's end but a hedge's begin
     uint8_t behinds = 0;          // in a row
     uint32_t link = 0;            // queued, sent
     uint32_t tries = 0;           // attempts that left
     uint32_t failures = 0;        // for the backoff
-    size_t rank = 0;              // of the region asked, in config_.regions
     RegionId region{};
     PartitionId partition{};
     uint64_t tried = 0;           // nodes that failed in this round, by place in the region
     uint64_t sequence = 0;        // of the last attempt; never goes back, so late answers are told apart
     uint64_t first_sequence = 0;  // the first one of the present request id
     uint64_t timer = 0;           // number of the live timer
-    Instant deadline;
+    Instant called_at, deadline;
     Instant attempt_due;  // end of the present attempt
     Instant started;      // the first attempt left
     Target target;
@@ -167,8 +170,11 @@ class Core {
     Instant avoid_until{INT64_MIN};  // it did not answer; ask others first
     // Whether the node gives a sign of life while it owes answers.
     bool watched = false;
-    bool silent = false;      // it gave none; ask others first until it does
-    bool wants_sign = false;  // the next frame asks for one
+    bool silent = false;                     // it gave none; ask others first until it does
+    bool wants_sign = false;                 // the next frame asks for one
+    bool wants_health = false;               // The next frame probes the node's health.
+    bool lacks_quorum = false;               // The node reports `down`, so other nodes are asked first.
+    std::optional<Instant> health_asked_at;  // This is set while a probe is unanswered.
     Instant guarding_asked_at{INT64_MIN / 2};
     Instant opened_at;  // when it began to connect
     Instant heard_at{INT64_MIN / 2};
@@ -204,8 +210,6 @@ class Core {
   std::optional<uint32_t> pick(Instant now, const Slot& slot, uint32_t lane);
   void route(Instant now, uint32_t index);
   void end_round(Instant now, uint32_t index);
-  bool next_region(Slot& slot);
-  bool to_next_rank(Slot& slot);
   void enqueue(Instant now, uint32_t index, uint32_t link);
   void wait(Instant now, uint32_t index);
   void open(Instant now, uint32_t link);
@@ -229,7 +233,7 @@ class Core {
   void learn_guarding(Instant now, LinkId link, const region::Response& response);
   bool guard_attempt(Instant now, Slot& slot);
   void end_inquiry(Instant now, uint32_t index, region::Response&& response);
-  // ---- core_links.cc: signs of life, hedges, regions that are away
+  // ---- core_links.cc: signs of life and hedges
   Duration patience_for(Duration round_trips) const;
   void hear(Instant now, uint32_t index, const region::Response& response);
   void watch(Instant now, uint32_t index);
@@ -240,12 +244,25 @@ class Core {
   bool owes_answers(uint32_t index) const;
   void measure(Instant now, const Slot& slot);
   void hedge(Instant now, uint32_t index);
-  size_t first_rank() const;
-  bool may_ask(RegionId region) const;
-  bool is_lost(RegionId region) const;
-  void ask_whether_back(Instant now, RegionId region, const Key& key);
   void upkeep(Instant now);
   Instant upkeep_due() const;
+  // ---- core_regions.cc: probes, and the region of each call
+  void watch_regions(Instant now);
+  void probe(Instant now, NodeNumber node);
+  void note_unreachable(Instant now, uint32_t link);
+  void learn_health(Instant now, LinkId id, const region::Response& response);
+  void begin_trial_read(Instant now, RegionWatch::TrialRead&& read);
+  void end_trial_read(const Slot& slot, const region::Response& response);
+  bool is_lost(RegionId region) const;
+  void blame_region(Instant now, const Slot& slot);
+  bool may_move(const Slot& slot) const;
+  bool may_ask(const Slot& slot, RegionId id) const;
+  RegionId first_region(const Slot& slot) const;
+  bool leave_closed_region(Slot& slot);
+  bool to_next_region(Slot& slot);
+  bool is_held(const Slot& slot) const;
+  void redirect_calls(Instant now);
+  bool give_up_open_write(Instant now, uint32_t index);
 
   void handle_refused_frame(Instant now, LinkId link, const region::Response& response);
   void handle_lost(Instant now, uint32_t index, const std::string& why, Errc code = Errc::unavailable);
@@ -262,13 +279,15 @@ class Core {
   Routes routes_;
   Prng dice_;
   Hedges hedges_;
-  Absences absences_;
+  RegionWatch regions_;
   region::Request sign_;  // what asks for a sign of life
   region::Request ask_guarding_{.correlation = kGuardingCorrelation};
-  std::vector<Guards> guards_;             // by region
-  size_t questions_ = 0;                   // slots of our own
-  Instant now_;                            // of the last input
-  Instant watch_next_ = Instant::never();  // not after the first watch_due of all links
+  region::Request ask_health_{.correlation = kHealthCorrelation};
+  std::vector<Guards> guards_;              // by region
+  size_t questions_ = 0;                    // slots of our own
+  Instant now_;                             // of the last input
+  Instant watch_next_ = Instant::never();   // not after the first watch_due of all links
+  Instant redirect_at_ = Instant::never();  // This is set while writes remain in a region that was left.
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_;
   std::vector<NodeNumber> nodes_;  // in the order in which they became known

@@ -32,7 +32,7 @@ void renumber_behind(const topology::Topology& known, Response& response) {
 void Core::complete(uint32_t index, Response&& response) {
   const Slot& slot = slots_[index];
   if (slot.question) {
-    absences_.end_question(now_, *slot.target.region, response.outcome == Outcome::done);
+    end_trial_read(slot, response);
     return release(index);
   }
   completions_.push_back({std::move(slots_[index].callback), std::move(response)});
@@ -84,7 +84,9 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
   links_[link.index].avoid_until = Instant{INT64_MIN};
   hear(now, link.index, response);
   learn_guarding(now, link, response);
-  if (response.correlation == kSignCorrelation || response.correlation == kGuardingCorrelation) return;
+  const bool is_pong = response.correlation >= kHealthCorrelation;
+  if (is_pong || response.correlation == 0) learn_health(now, link, response);
+  if (is_pong) return;
   if (response.correlation == 0) return handle_refused_frame(now, link, response);
   const auto index = static_cast<uint32_t>(response.correlation & (kSlotsMax - 1));
   const uint64_t sequence = response.correlation >> kSlotBits;
@@ -120,7 +122,7 @@ bool Core::go_elsewhere(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   if (!slot.target.elsewhere || slot.target.node || slot.target.region || slot.maybe_happened) return false;
   slot.tried = 0;
-  if (!to_next_rank(slot)) {
+  if (!to_next_region(slot)) {
     slot.target.elsewhere = false;
     slot.request.on_behind = region::OnBehind::wait;
   }
@@ -174,6 +176,7 @@ void Core::handle_rejected(Instant now, uint32_t index, LinkId link, Response&& 
 
 void Core::handle_unknown(Instant now, uint32_t index, Response&& response) {
   Slot& slot = slots_[index];
+  if (response.code == Errc::unavailable || response.code == Errc::timeout) blame_region(now, slot);
   if (!may_repeat(slot) || response.code == Errc::unreplicated) return complete(index, std::move(response));
   leave_open(slot);
   slot.last_code = response.code;

@@ -1,15 +1,13 @@
-// What the core does besides requests and answers: it notices nodes that are silent, reads elsewhere what
-// takes too long, and asks whether a region that it has left is back.
+// What the core does besides requests and answers: it notices nodes that are silent, and reads elsewhere
+// what takes too long.
 
 #include <algorithm>
 
 #include "client/core.h"
-#include "topology/places.h"
 
 namespace atolldb::client {
 namespace {
 
-constexpr uint32_t kQuestionMs = 1'000;
 constexpr Duration kSilenceMax = Duration::seconds(5);  // of a connection
 
 }  // namespace
@@ -56,7 +54,7 @@ void Core::check_silence(Instant now, uint32_t index) {
     link.watch_due = link.heard_at + link.patience;
     return;
   }
-  if (!link.silent && !owes_answers(index)) {
+  if (!link.silent && !link.health_asked_at && !owes_answers(index)) {
     link.watched = false;
     return;
   }
@@ -83,6 +81,7 @@ void Core::give_up(Instant now, uint32_t index, const std::string& why) {
 // The node gave no sign: what it owes is asked elsewhere, except writes that may not be repeated; they wait.
 void Core::go_around(Instant now, uint32_t index) {
   links_[index].silent = true;
+  note_unreachable(now, index);
   routes_.forget_coordinator(node_of(LinkId{index}));
   const std::string why = describe(node_of(LinkId{index})) + ": no sign of life";
   for (uint32_t i = 0; i < slots_.size(); ++i)
@@ -111,47 +110,9 @@ void Core::hedge(Instant now, uint32_t index) {
   arm(index, slot.attempt_due);
 }
 
-// ---- regions that are away
+// ---- timers of links and regions
 
-// Where a request begins: in the nearest region that is not away.
-size_t Core::first_rank() const {
-  if (!config_.any_region) return 0;
-  for (size_t rank = 0; rank < config_.regions.size(); ++rank)
-    if (may_ask(config_.regions[rank])) return rank;
-  for (size_t rank = 0; rank < config_.regions.size(); ++rank)
-    if (has_region(*topology_, config_.regions[rank])) return rank;
-  return 0;
-}
-
-bool Core::may_ask(RegionId region) const {
-  return !absences_.away(region) && has_region(*topology_, region);
-}
-
-bool Core::is_lost(RegionId region) const {
-  const std::vector<NodeNumber>& nodes = topology_->region(region).nodes;
-  return std::all_of(nodes.begin(), nodes.end(), [this](NodeNumber node) {
-    for (uint32_t lane = 0; lane < config_.connections_per_node; ++lane) {
-      const Link& link = links_[first_link_of(node) + lane];
-      if (link.state == LinkState::up && !link.silent) return false;
-    }
-    return true;
-  });
-}
-
-void Core::ask_whether_back(Instant now, RegionId region, const Key& key) {
-  const uint32_t index = take_slot();
-  Slot& slot = slots_[index];
-  region::Request request;
-  request.op = key.empty() ? region::Op::ping : region::Op::get;
-  request.key = key;
-  request.deadline_ms = kQuestionMs;
-  prepare(now, slot, std::move(request), Target{std::nullopt, region});
-  slot.question = true;
-  ++questions_;
-  route(now, index);
-}
-
-Instant Core::upkeep_due() const { return std::min(watch_next_, absences_.next_deadline()); }
+Instant Core::upkeep_due() const { return std::min({watch_next_, regions_.next_deadline(), redirect_at_}); }
 
 void Core::upkeep(Instant now) {
   watch_next_ = Instant::never();
@@ -160,9 +121,7 @@ void Core::upkeep(Instant now) {
     if (link.watched && link.watch_due <= now) check_silence(now, index);
     if (link.watched) watch_next_ = std::min(watch_next_, link.watch_due);
   }
-  for (const topology::Region& region : topology_->regions)
-    if (const Key* key = absences_.begin_question(now, region.id))
-      ask_whether_back(now, region.id, Key(*key));
+  watch_regions(now);
 }
 
 }  // namespace atolldb::client

@@ -60,14 +60,14 @@ void Loop::ContextEnd::operator()(void* context) const {
 }
 
 Result<std::unique_ptr<Loop>> Loop::start(const CoreConfig& config, topology::Topology topology,
-                                          ClientKey key) {
+                                          ClientKey key, OnMove on_move) {
   count_forks();
   std::unique_ptr<void, ContextEnd> context(zmq_ctx_new());
   if (context == nullptr) return {Errc::io, std::string("client: no ZeroMQ context: ") + zmq_strerror(errno)};
   const int wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   if (wake_fd < 0) return {Errc::io, std::string("client: no eventfd: ") + std::strerror(errno)};
   std::unique_ptr<Loop> loop(
-      new Loop(config, std::move(topology), std::move(key), context.release(), wake_fd));
+      new Loop(config, std::move(topology), std::move(key), std::move(on_move), context.release(), wake_fd));
   try {
     loop->thread_ = std::thread([raw = loop.get()] { raw->run(); });
   } catch (const std::system_error& error) {
@@ -76,10 +76,12 @@ Result<std::unique_ptr<Loop>> Loop::start(const CoreConfig& config, topology::To
   return loop;
 }
 
-Loop::Loop(const CoreConfig& config, topology::Topology topology, ClientKey key, void* context, int wake_fd)
+Loop::Loop(const CoreConfig& config, topology::Topology topology, ClientKey key, OnMove on_move,
+           void* context, int wake_fd)
     : topology_(std::move(topology)),
       in_flight_max_(config.in_flight_max),
       any_region_(config.any_region),
+      on_move_(std::move(on_move)),
       context_(context),
       wake_fd_(wake_fd),
       forks_(forks.load()),
@@ -124,10 +126,10 @@ bool Loop::send(region::Request&& request, const Target& target, Callback&& call
   return true;
 }
 
-void Loop::set_regions(std::vector<RegionId> nearest_first) {
+void Loop::set_round_trips(RoundTrips round_trips) {
   {
     const std::lock_guard lock(mutex_);
-    regions_ = std::move(nearest_first);
+    round_trips_ = std::move(round_trips);
   }
   wake();
 }
@@ -135,13 +137,13 @@ void Loop::set_regions(std::vector<RegionId> nearest_first) {
 // ---- the loop's thread
 
 void Loop::take_inbox() {
-  std::vector<RegionId> regions;
+  RoundTrips round_trips;
   {
     const std::lock_guard lock(mutex_);
     taken_.swap(inbox_);
-    regions.swap(regions_);
+    round_trips.swap(round_trips_);
   }
-  if (!regions.empty()) core_.set_regions(std::move(regions));
+  if (!round_trips.empty()) core_.set_round_trips(now_, round_trips);
   for (Submission& one : taken_)
     ensure(core_.submit(now_, std::move(one.request), one.target, std::move(one.callback)),
            "the core counts otherwise");
@@ -150,6 +152,8 @@ void Loop::take_inbox() {
 
 void Loop::settle() {
   for (;;) {
+    for (const Move& move : core_.take_moves())
+      if (on_move_) on_move_(move);
     std::vector<Completion> completions = core_.take_completions();
     if (completions.empty()) break;
     in_flight_.fetch_sub(static_cast<uint32_t>(completions.size()));
@@ -234,7 +238,7 @@ void Loop::run() {
     bool news = false;
     {
       const std::lock_guard lock(mutex_);
-      news = !inbox_.empty() || !regions_.empty();
+      news = !inbox_.empty() || !round_trips_.empty();
     }
     const bool woken = links_.poll(wake_fd_, news ? Duration{} : idle_time(), *this);
     idle_ = false;

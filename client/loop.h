@@ -18,13 +18,15 @@ namespace atolldb::client {
 
 class Loop final : private Links::Handler {
  public:
+  using OnMove = std::function<void(const Move&)>;
+
   // Starts the thread. Errc::io: no thread, socket or eventfd to be had.
   static Result<std::unique_ptr<Loop>> start(const CoreConfig& config, topology::Topology topology,
-                                             ClientKey key = {});
+                                             ClientKey key = {}, OnMove on_move = {});
   ~Loop() override;
 
   [[nodiscard]] bool send(region::Request&& request, const Target& target, Callback&& callback);
-  void set_regions(std::vector<RegionId> nearest_first);
+  void set_round_trips(RoundTrips round_trips);
   // The process has forked since: the thread is in the other one, and what goes through the sockets would be
   // read there.
   bool forked() const;
@@ -44,7 +46,8 @@ class Loop final : private Links::Handler {
     void operator()(void* context) const;
   };
 
-  Loop(const CoreConfig& config, topology::Topology topology, ClientKey key, void* context, int wake_fd);
+  Loop(const CoreConfig& config, topology::Topology topology, ClientKey key, OnMove on_move, void* context,
+       int wake_fd);
   void run();
   void take_inbox();
   void settle();  // until nothing is left to call back, open or send
@@ -63,13 +66,14 @@ class Loop final : private Links::Handler {
   const topology::Topology topology_;
   const uint32_t in_flight_max_;
   const bool any_region_;
+  const OnMove on_move_;
   std::unique_ptr<void, ContextEnd> context_;
   const int wake_fd_;
 
   // Any thread.
   std::mutex mutex_;
   std::vector<Submission> inbox_;       // guarded by mutex_
-  std::vector<RegionId> regions_;       // guarded by mutex_; news for the core
+  RoundTrips round_trips_;              // guarded by mutex_; news for the core
   std::atomic<uint32_t> in_flight_{0};  // taken and not called back
   std::atomic<bool> idle_{false};       // the thread waits, or is about to
   std::atomic<bool> stopping_{false};

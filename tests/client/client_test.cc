@@ -399,6 +399,35 @@ TEST_CASE("client: no region named, the nearest one that answers", "[client]") {
   CHECK(client->set("k", "v").done());
 }
 
+TEST_CASE("client: a list of regions, it names the home and the next region, and the move is reported",
+          "[client]") {
+  Region cluster(3);
+  for (size_t i = 3; i < 6; ++i) cluster.nodes[i]->stop();  // all of us
+  std::vector<Move> moves;
+  auto client = Client::open(
+      cluster.topology, {.any_region = true, .deadline_ms = kHangAfterMs, .silent_node_ms = kHangAfterMs}, {},
+      {.regions = {"us", "ap"}, .on_move = [&](const Move& move) { moves.push_back(move); }});
+  REQUIRE(client);
+  CHECK((*client)->region() == RegionId{1});
+  while (raw((*client)->get("k").node) < 7)
+    continue;  // A stalled machine can make the client skip ap at first.
+  client->reset();
+  REQUIRE_FALSE(moves.empty());
+  CHECK(moves.front().from == "us");
+  CHECK(moves.front().reason == MoveReason::unreachable);
+  CHECK(std::ranges::count(moves, "ap", &Move::to) > 0);
+}
+
+TEST_CASE("client: a list with an unknown or repeated region, is refused", "[client]") {
+  const auto unknown = Client::open(small_cluster(2), {}, {}, {.regions = {"eu", "xx"}});
+  REQUIRE_FALSE(unknown);
+  CHECK(unknown.error().message ==
+        "the list of regions names 'xx', which is not in the topology; it has eu, us");
+  const auto repeated = Client::open(small_cluster(2), {}, {}, {.regions = {"us", "us"}});
+  REQUIRE_FALSE(repeated);
+  CHECK(repeated.error().code == Errc::invalid);
+}
+
 TEST_CASE("client: a region or node that does not exist, named with those that do", "[client]") {
   const auto region = Client::open(small_cluster(2), {.region = "xx"});
   REQUIRE_FALSE(region);

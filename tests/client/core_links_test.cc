@@ -1,5 +1,4 @@
-// Nodes that are silent, reads that take long, regions that are gone and come back: without sockets, on the
-// test's clock.
+// Nodes that are silent and reads that take long: without sockets, on the test's clock.
 
 #include <catch2/catch.hpp>
 
@@ -214,82 +213,6 @@ TEST_CASE("client core: a region that is slow as a whole, one read in twenty is 
   w.pass(Duration::millis(60));
   CHECK(w.core.hedges() > 0);
   CHECK(w.core.hedges() <= 10 + 1'000 / 20);
-}
-
-TEST_CASE("client core: its region is gone, the next one, and home again when it answers", "[client]") {
-  CoreConfig config;
-  config.any_region = true;
-  World w(2, config);
-  for (uint16_t n = 1; n <= 3; ++n) w.dead.insert(NodeNumber{n});
-  w.submit(get());
-  w.answer(w.next_sent(), done());
-  CHECK(w.core.is_away(RegionId{0}));
-
-  // While it is away nobody waits for it, and no request is lost on it.
-  for (int i = 0; i < 20; ++i) {
-    w.pass(Duration::millis(200));
-    w.submit(get());
-    const auto sent = w.next_sent();
-    CHECK(raw(sent.node) >= 4);
-    w.answer(sent, done());
-  }
-  CHECK(w.core.in_flight() == 0);
-
-  w.dead.clear();
-  while (w.sent.empty()) w.pass(Duration::millis(10));
-  const auto question = w.next_sent();
-  CHECK(raw(question.node) <= 3);
-  CHECK(question.request.op == Op::get);
-  CHECK(question.request.key == "k");
-  SECTION("it runs, but does not serve: still away") {
-    w.answer(question, rejected(Errc::unavailable));
-    w.submit(set());
-    CHECK(raw(w.sent.back().node) >= 4);
-  }
-  SECTION("it serves") {
-    w.answer(question, done());
-    CHECK_FALSE(w.core.is_away(RegionId{0}));
-    w.submit(set());
-    CHECK(raw(w.next_sent().node) <= 3);
-  }
-}
-
-TEST_CASE("client core: a region that comes and goes, asked at growing intervals", "[client]") {
-  CoreConfig config;
-  config.any_region = true;
-  World w(2, config);
-  std::vector<Duration> absences;
-  for (int round = 0; round < 6; ++round) {
-    for (uint16_t n = 1; n <= 3; ++n) w.dead.insert(NodeNumber{n});
-    for (uint32_t link : {0u, 1u, 2u})
-      if (round > 0) w.lose_if_open(LinkId{link});
-    w.submit(get());
-    w.answer(w.next_sent(), done());
-    REQUIRE(w.core.is_away(RegionId{0}));
-    w.dead.clear();
-    const Instant left = w.now;
-    while (w.core.is_away(RegionId{0})) {
-      w.pass(Duration::millis(10));
-      while (!w.sent.empty()) w.answer(w.next_sent(), done());
-    }
-    absences.push_back(w.now - left);
-  }
-  CHECK(absences.front() < Duration::millis(1'500));
-  CHECK(absences.back() >= Duration::millis(5'000));
-}
-
-TEST_CASE("client core: a region that is silent as a whole, left without waiting for each request",
-          "[client]") {
-  CoreConfig config;
-  config.any_region = true;
-  World w(2, config);
-  const Instant start = w.now;
-  w.submit(get());
-  while (w.sent.empty() || raw(w.sent.back().node) <= 3) w.pass(Duration::millis(10));
-  CHECK(w.now - start < Duration::millis(1'000));
-  w.sent.clear();
-  w.submit(get("other"));
-  CHECK(raw(w.next_sent().node) >= 4);
 }
 
 }  // namespace atolldb::client

@@ -6,7 +6,7 @@ namespace atolldb::client {
 namespace {
 // The client has sent a pop to a region with the given abilities, and has lost the connection.
 struct LostPop : World {
-  explicit LostPop(region::Guarding offered) : World(2, {.any_region = true}) {
+  explicit LostPop(region::Guarding offered) : World(2, {.regions = {RegionId{0}}, .any_region = true}) {
     guarding.reset();
     submit({.op = Op::lpop, .key = "k", .amount = 1});
     REQUIRE(sent.empty());
@@ -45,9 +45,9 @@ TEST_CASE("client core: an inquiry cancels a pop, only the reply to the new id c
 TEST_CASE("client core: the region of a lost pop is gone, no other region is asked", "[client]") {
   LostPop w(region::Guarding::all);
   w.dead = {NodeNumber{1}, NodeNumber{2}, NodeNumber{3}};
-  w.lose(w.next_sent().link);
+  for (const uint32_t link : {0U, 1U, 2U}) w.lose_if_open(LinkId{link});
   w.pass(Duration::seconds(6));
-  CHECK(w.sent.empty());
+  for (const auto& sent : w.sent) CHECK(raw(sent.node) <= 3);
   CHECK(w.last().outcome == Outcome::unknown);
 }
 

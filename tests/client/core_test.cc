@@ -384,7 +384,7 @@ TEST_CASE("client core: all nodes dead", "[client]") {
 }
 
 TEST_CASE("client core: a region is gone, the next one only if told so", "[client]") {
-  CoreConfig config;
+  CoreConfig config{.regions = {RegionId{0}}};
   config.any_region = GENERATE(false, true);
   World w(2, config);
   for (uint16_t n = 1; n <= 3; ++n) w.dead.insert(NodeNumber{n});
@@ -399,7 +399,7 @@ TEST_CASE("client core: a region is gone, the next one only if told so", "[clien
 
 // Elsewhere a retry can only be unknown, or would count twice (hazard 43).
 TEST_CASE("client core: an increment that may have happened, stays in its region (hazard 43)", "[client]") {
-  CoreConfig config;
+  CoreConfig config{.regions = {RegionId{0}}};
   config.any_region = true;
   World w(2, config);
   w.submit(add());

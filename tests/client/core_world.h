@@ -4,12 +4,14 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 #include <deque>
+#include <map>
 #include <optional>
 #include <set>
 #include <utility>
 #include <vector>
 
 #include "client/core.h"
+#include "region/request/health.h"
 #include "region/request/request_codec.h"
 #include "tests/client/small_cluster.h"
 
@@ -20,20 +22,20 @@ using region::Outcome;
 using region::Request;
 using region::Response;
 
-inline CoreConfig config_of(size_t regions) {
-  CoreConfig config;
-  for (size_t i = 0; i < regions; ++i) config.regions.push_back(RegionId{static_cast<uint16_t>(i)});
-  config.seed = 7;
-  return config;
-}
-
 // A core, and the network as the test wants it: links open unless their node is in `dead`; what leaves stands
 // in `sent` until the test answers it.
 struct World {
-  explicit World(size_t regions = 1, CoreConfig config = {})
-      : topology(small_cluster(regions)), core(with_regions(config, regions), topology) {}
-  static CoreConfig with_regions(CoreConfig config, size_t regions) {
-    config.regions = config_of(regions).regions;
+  explicit World(size_t regions = 1, const CoreConfig& config = {})
+      : topology(apart(small_cluster(regions))),
+        core(with_seed(config), topology),
+        probes(config.any_region) {}
+  // Round trips between regions on one host would not count.
+  static topology::Topology apart(topology::Topology topology) {
+    for (topology::Node& node : topology.nodes)
+      node.client.host = "127.0.0." + std::to_string(raw(node.number));
+    return topology;
+  }
+  static CoreConfig with_seed(CoreConfig config) {
     config.seed = 7;
     return config;
   }
@@ -56,6 +58,7 @@ struct World {
   void settle() {
     for (bool more = true; more;) {
       more = false;
+      if (probes && core.next_deadline() <= now) core.handle_tick(now), more = true;
       for (Completion& one : core.take_completions()) one.callback(std::move(one.response)), more = true;
       for (const LinkId link : core.take_closes()) {
         open.erase(link.index);
@@ -72,6 +75,7 @@ struct World {
           core.handle_link_up(now, link), open.insert(link.index);
       }
       for (const LinkId link : core.take_ready()) more |= take(link);
+      more |= deliver_pong();
     }
   }
   bool take(LinkId link) {
@@ -80,14 +84,36 @@ struct World {
       auto requests = region::decode_requests(frame);
       REQUIRE(requests);
       for (Request& request : *requests)
-        if (guarding && request.correlation == Core::kGuardingCorrelation)
-          core.handle_response(
-              now, link, {.correlation = request.correlation, .number = static_cast<int64_t>(*guarding)});
+        if (probes && request.op == Op::ping && request.correlation != Core::kGuardingCorrelation)
+          answer_probe(link, request.correlation);
+        else if (guarding && request.correlation == Core::kGuardingCorrelation)
+          answer_guarding(link);
         else
           (request.op == Op::ping ? signs : sent).push_back({link, core.node_of(link), std::move(request)});
       any = true;
     }
     return any;
+  }
+  void answer_probe(LinkId link, uint64_t correlation) {
+    const NodeNumber node = core.node_of(link);
+    if (!mute.contains(node))
+      pongs.emplace(now + round_trips[node], std::pair(link, pong_of(link, correlation)));
+  }
+  void answer_guarding(LinkId link) {
+    Response pong = pong_of(link, Core::kGuardingCorrelation);
+    pong.number = static_cast<int64_t>(*guarding);
+    core.handle_response(now, link, std::move(pong));
+  }
+  Response pong_of(LinkId link, uint64_t correlation) {
+    Response pong{.correlation = correlation};
+    if (const auto& report = health[core.node_of(link)]) region::put_health(*report, pong);
+    return pong;
+  }
+  bool deliver_pong() {
+    if (pongs.empty() || pongs.begin()->first > now) return false;
+    auto [link, pong] = std::move(pongs.extract(pongs.begin()).mapped());
+    if (open.contains(link.index)) core.handle_response(now, link, std::move(pong));
+    return true;
   }
   Sent next_sent() {
     REQUIRE_FALSE(sent.empty());
@@ -111,7 +137,8 @@ struct World {
     const Instant end = now + time;
     for (;;) {
       const Instant up = opening.empty() ? Instant::never() : opening.front().first;
-      const Instant next = std::min(core.next_deadline(), up);
+      const Instant next =
+          std::min({core.next_deadline(), up, pongs.empty() ? Instant::never() : pongs.begin()->first});
       if (next > end) break;
       now = std::max(now, next);
       if (up <= now) {
@@ -134,7 +161,12 @@ struct World {
   Instant now{1'000'000'000};
   // Nodes say at once that they guard these writes. Without a value, the client's question stands in `signs`.
   std::optional<region::Guarding> guarding = region::Guarding::all_but_plain_sets;
-  std::set<NodeNumber> dead;
+  // With any_region, the nodes answer the core's probes and its questions for a sign of life by themselves.
+  bool probes;
+  std::map<NodeNumber, std::optional<region::HealthReport>> health;
+  std::map<NodeNumber, Duration> round_trips;
+  std::multimap<Instant, std::pair<LinkId, Response>> pongs;
+  std::set<NodeNumber> dead, mute;
   std::set<uint32_t> open;
   int closed = 0;      // by the core
   Duration slow_open;  // how long a link takes to open

@@ -16,7 +16,7 @@ void add_whom_options(CLI::App& command, Whom& whom, bool reads) {
   node->excludes(region);
   command
       .add_flag("--any-region", whom.any_region,
-                "Fail over to the next nearest region if no node of the region responds")
+                "Fail over to the next nearest region while the region cannot serve, and report each move")
       ->excludes(node);
   command.add_option("--deadline", whom.deadline_ms, "The request timeout in milliseconds")
       ->check(CLI::Range(uint32_t{1}, region::kDeadlineMaxMs))

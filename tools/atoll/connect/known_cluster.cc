@@ -87,11 +87,12 @@ std::vector<region::Response> ask_nodes(client::Client& client, const std::vecto
 }
 
 Result<std::unique_ptr<client::Client>> KnownCluster::open_client(client::Options options,
-                                                                  const client::Quorum& quorum) const {
+                                                                  const client::Quorum& quorum,
+                                                                  const client::Failover& failover) const {
   options.key_file = key_.file;
   // Naming any region saves measuring the distances.
   if (options.region.empty() && !options.wait_for_nodes) options.region = topology_.regions.front().name;
-  return client::Client::open(topology_, options, quorum);
+  return client::Client::open(topology_, options, quorum, failover);
 }
 
 std::vector<NodeAnswer> KnownCluster::ask_each(const std::vector<NodeNumber>& nodes,

@@ -69,7 +69,8 @@ class KnownCluster {
   const ClusterKey& key() const { return key_; }
   // The client uses the handle's key, whichever key the options name.
   Result<std::unique_ptr<client::Client>> open_client(client::Options options,
-                                                      const client::Quorum& quorum = {}) const;
+                                                      const client::Quorum& quorum = {},
+                                                      const client::Failover& failover = {}) const;
 
   // Returns the latest revision that the nodes use. Errc::refused: the cluster has split in two, or its
   // addresses belong to another cluster. Errc::forbidden: the nodes refuse the user. Errc::version: a node is

@@ -2,6 +2,8 @@
 
 #include <unistd.h>
 
+#include <cstdio>
+
 #include "crdt/base/utf8.h"
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/words.h"
@@ -19,6 +21,9 @@ Bytes without_lines(Bytes text) {
   return text;
 }
 
+// Runs on the client's thread. Unlike std::cerr, stderr does not flush the main thread's output.
+void print_move(const client::Move& move) { std::fputs(("atoll: " + move.message + "\n").c_str(), stderr); }
+
 // Opens a client, or reuses the client that the shell has opened with the same options.
 Result<std::shared_ptr<Client>> connect(const Globals& globals, const Whom& whom) {
   const ShellState::Key key{
@@ -30,7 +35,7 @@ Result<std::shared_ptr<Client>> connect(const Globals& globals, const Whom& whom
       return open->second;
   const auto known = load_cluster_for(globals, whom);
   if (!known) return known.error();
-  auto opened = known->open_client(options_for(whom), whom.quorum);
+  auto opened = known->open_client(options_for(whom), whom.quorum, {.on_move = print_move});
   if (!opened) return opened.error();
   std::shared_ptr<Client> client = std::move(*opened);
   if (globals.shell != nullptr) globals.shell->clients[key] = client;
