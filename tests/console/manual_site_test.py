@@ -103,6 +103,17 @@ class Site(unittest.TestCase):
         self.browser.run("document.forms.search.query.blur()")
         self.assertEqual(self.browser.run("return document.forms.search.query.placeholder"), "Search the internals")
 
+    def test_each_book_shows_its_own_tabs_and_leads_to_the_other_book(self):
+        self.browser.resize(1280)
+        for page, own, foreign, other in (("docs/reference/limits.html", "Tutorials", "Replication", "internals/"),
+                                          ("docs/internals/storage.html", "Replication", "Tutorials", "")):
+            self.browser.open((self.site / page).as_uri())
+            tabs = self.browser.run("return [...document.querySelectorAll('.md-tabs__link')]"
+                                    ".map(a => [a.textContent.trim(), a.href])")
+            self.assertIn(own, dict(tabs))
+            self.assertNotIn(foreign, dict(tabs))
+            self.assertEqual(tabs[-1][1], (self.site / f"docs/{other}index.html").as_uri())
+
     def test_logo_leads_to_the_first_page(self):
         self.browser.open((self.site / "docs/reference/limits.html").as_uri())
         self.assertEqual(self.browser.run("return document.querySelector('.md-logo').href"),

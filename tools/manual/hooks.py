@@ -14,10 +14,12 @@ from typing import Any
 from markdown.extensions.toc import nest_toc_tokens  # type: ignore
 from markdown_it import MarkdownIt
 from mkdocs.structure.files import File, Files
+from mkdocs.structure.nav import Link, Navigation
 from mkdocs.structure.toc import get_toc
 from mkdocs.utils import copy_file
 
 CONTENTS = "docs/README.md"
+INTERNALS = "docs/internals/"
 COMMANDS = "docs/reference/redis"
 COMMAND_ROW = re.compile(r"<tr[^>]*>(\n<td><code>((\w+)[\w -]*)</code></td>\n<td>([a-z ]+)</td>)")
 LINK = re.compile(r"\[([^]]+)\]\(([^)#]+\.md)\)")
@@ -29,14 +31,20 @@ def root_of(config: Any) -> Path:
     return Path(config.docs_dir).parent
 
 
-def navigation(contents: str) -> list[Any]:
-    """Makes a tab of each section of the contents, and a heading of each table row that begins with a subject."""
-    tabs: list[Any] = [{"Home": [{"Atoll": "README.md"}, {"Contents": CONTENTS}]}]
-    for section in contents.split("\n## ")[1:]:
+def is_internal(path: str) -> bool:
+    return path.startswith(INTERNALS)
+
+
+def navigation(root: Path, contents: str) -> list[Any]:
+    """Makes a tab of each section of a book's contents, and a heading of each table row that begins with a subject."""
+    folder = os.path.dirname(contents)
+    tabs: list[Any] = []
+    for section in (root / contents).read_text().split("\n## ")[1:]:
         title, *lines = section.splitlines()
         entries: list[Any] = []
         for line in lines:
-            pages = [{name: os.path.normpath("docs/" + path)} for name, path in LINK.findall(line)]
+            paths = [(name, os.path.normpath(os.path.join(folder, path))) for name, path in LINK.findall(line)]
+            pages = [{name: path} for name, path in paths if is_internal(path) == is_internal(contents)]
             subject = re.match(r"\| ([^[|]+) \|", line)
             entries += [{subject[1]: pages}] if subject and pages else pages
         tabs.append({title: entries})
@@ -45,7 +53,8 @@ def navigation(contents: str) -> list[Any]:
 
 def on_files(files: Any, config: Any) -> Any:
     root = root_of(config)
-    config.nav = navigation((root / CONTENTS).read_text())
+    config.nav = [{"Home": [{"Atoll": "README.md"}, {"Contents": CONTENTS}]}, *navigation(root, CONTENTS),
+                  {"Internals": [{"Contents": INTERNALS + "README.md"}]}, *navigation(root, INTERNALS + "README.md")]
     theme = [file for file in files if not Path(file.abs_src_path).is_relative_to(config.docs_dir)]
     pages = sorted([*root.glob("*.md"), *root.glob("docs/**/*.md")])
     return Files(theme + [File(str(page.relative_to(root)), str(root), config.site_dir, False) for page in pages])
@@ -54,7 +63,19 @@ def on_files(files: Any, config: Any) -> Any:
 def on_nav(nav: Any, config: Any, files: Any) -> None:
     for file in files.documentation_pages():
         if file.page not in nav.pages:
-            log.warning("%s: found no link to %s, expected one to every page", CONTENTS, file.src_uri)
+            contents = INTERNALS + "README.md" if is_internal(file.src_uri) else CONTENTS
+            log.warning("%s: found no link to %s, expected one to every page", contents, file.src_uri)
+
+
+def on_page_context(context: Any, page: Any, config: Any, nav: Any) -> Any:
+    """Shows only the tabs of the page's own book, and one tab that leads to the other book."""
+    border = [tab.title for tab in nav.items].index("Internals")
+    if is_internal(page.file.src_uri):
+        tabs = [*nav.items[border:], Link("Manual", "docs/index.html")]
+    else:
+        tabs = [*nav.items[:border], Link("Internals", INTERNALS + "index.html")]
+    context["nav"] = Navigation(tabs, nav.pages)
+    return context
 
 
 def on_page_markdown(markdown: str, **_: Any) -> str:
@@ -126,6 +147,6 @@ def on_post_build(config: Any) -> None:
     empty = json.dumps({**index, "docs": []})
     (folder / "search_index.json").write_text(empty)
     (folder / "search_index.js").write_text("var __index = " + empty)
-    for part, is_internal in (("manual", False), ("internals", True)):
-        entries = [entry for entry in index["docs"] if entry["location"].startswith("docs/internals/") == is_internal]
+    for part in ("manual", "internals"):
+        entries = [entry for entry in index["docs"] if is_internal(entry["location"]) == (part == "internals")]
         (folder / (part + ".js")).write_text("searchIndex = " + json.dumps({**index, "docs": entries}))

@@ -1,4 +1,4 @@
-# The site that tools/site builds. hooks.py takes the navigation from docs/README.md.
+# The site that tools/site builds. hooks.py takes the navigation from docs/README.md and docs/internals/README.md.
 site_name: Atoll
 docs_dir: ../../docs
 site_dir: ../../build-site
