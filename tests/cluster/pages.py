@@ -123,7 +123,8 @@ class PageTest(unittest.TestCase):
         print("$ " + command, flush=True)
         shown = done.stdout if done.stdout.endswith("\n") or not done.stdout else done.stdout + "\n"
         shown = re.sub(r"(?m)^\(\d+\.\d+s\)\n", "", shown)  # redis-cli prints the duration of slow commands.
-        if not re.fullmatch(pattern(expected), shown) or (self.MUST_SUCCEED and done.returncode != 0):
+        must_succeed = self.MUST_SUCCEED or "atoll dev up" in command
+        if not re.fullmatch(pattern(expected), shown) or (must_succeed and done.returncode != 0):
             for log in sorted(glob.glob(os.path.join(self.dir, self.LOGS))):
                 with open(log) as lines:
                     print("---- {}\n{}".format(log, "".join(lines.readlines()[-20:])))
