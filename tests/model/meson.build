@@ -11,6 +11,7 @@ test('model weak', python, args: [files('weak_model.py'), '--runs', '40'], suite
 test('model weak, more runs', python, args: [files('weak_model.py'), '--runs', '2000'], suite: ['long'], timeout: 900)
 test('model forwarded reads', python, args: [files('forwarded_read_model.py'), '--runs', '60'], suite: specifications, timeout: 120)
 test('model tracking', python, args: [files('tracking_model.py')], suite: specifications, timeout: 120)
+test('model watermarks', python, args: [files('watermark_model.py')], suite: specifications, timeout: 120)
 test('model read barriers', python, args: [files('barrier_model.py'), '--runs', '40'], suite: specifications, timeout: 120)
 test('model ring', python, args: [files('ring_model.py'), '--runs', '50'], suite: specifications, timeout: 300)
 test('model ring, busy partition', python, args: [files('busy_ring_model.py')], suite: specifications, timeout: 120)
