@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <span>
+#include <vector>
 
 #include "crdt/base/canary.h"
 #include "region/core/clocks/clock_probes.h"
@@ -17,11 +18,12 @@ bool hears_of_higher_epochs() { return !canary("fenced_goes_on"); }
 
 // Returns the partition, or nullptr if the message must be ignored. A message between replicas counts only if
 // its sender is a replica, and its epoch number is low enough for real elections to have reached it.
-Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch, bool is_numbered) {
+Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch, bool needs_no_timer) {
   Partition* partition = parts_.partitions.find(id);
   if (partition == nullptr) return nullptr;
-  // A follower has no timer for the stream of its present coordinator. The node's tick syncs the log.
-  if (is_numbered && epoch == partition->promised())
+  // A follower has no timer for the stream or the rounds of its present coordinator. The node's tick syncs
+  // the log.
+  if (needs_no_timer && epoch == partition->promised())
     parts_.hurry();
   else
     parts_.partitions.wake(*partition);
@@ -102,6 +104,38 @@ void Inbox::on(const Progress& m) {
 void Inbox::on(const Raise& m) {
   if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->raise(from_, m);
   parts_.coordinators.retire_if_deposed(m.partition);
+}
+
+void Inbox::on(const RaiseAll& m) {
+  RaisedAll raised{m.stamp, {}};
+  std::vector<PartitionId> ids;
+  for (const auto& [id, epoch] : m.epochs) {
+    if (admit_sender(id, epoch, true) == nullptr || !parts_.partitions.acceptor(id).admit_raise(from_, epoch))
+      continue;
+    ids.push_back(id);
+    raised.epochs.emplace_back(id, epoch);
+  }
+  if (parts_.partitions.log_stamp(ids, m.stamp)) work_.out.send_when(node_.store.log_end(), from_, raised);
+  for (const auto& [id, epoch] : m.epochs) parts_.coordinators.retire_if_deposed(id);
+}
+
+void Inbox::on(const RaisedAll& m) {
+  for (const auto& [id, epoch] : m.epochs) on(Raised{id, epoch, m.stamp});
+}
+
+void Inbox::on(const Covered& m) {
+  if (node_.own.joining) return;
+  for (const SharedWatermark& watermark : m.watermarks)
+    for (const PartitionId id : watermark.partitions)
+      if (Partition* partition = parts_.partitions.find(id);
+          partition != nullptr && partition->listens_to(from_))
+        partition->remote.cover(watermark.region, watermark.stamp);
+}
+
+void Inbox::on(const TokenIssued& m) {
+  if (node_.own.joining || node_.region_of(from_) != node_.region) return;
+  work_.hlc.observe(m.stamp, node_.data_time_ms());
+  work_.effects.for_streams().tokens = true;
 }
 
 void Inbox::on(const Confirm& m) {

@@ -91,7 +91,7 @@ class Inbox final : private MessageHandler {
   void append_with_own_value(const Append& m);
   Partition* hear_of(PartitionId id, const Epoch& epoch);
   StreamSource source() const { return {from_, process_of(start_, process_)}; }
-  Partition* admit_sender(PartitionId id, const Epoch& epoch, bool is_numbered = false);
+  Partition* admit_sender(PartitionId id, const Epoch& epoch, bool needs_no_timer = false);
   // Returns the acceptor of the message's partition, or nullptr if the sender must be ignored.
   template <typename Message>
   Acceptor* admit_to_acceptor(const Message& m) {

@@ -355,6 +355,7 @@ void Node::handle_tick(Now now) {
   router_.tick();
   coordinators_.weak_answers().tick();
   hints_.tick();
+  received_watermarks_.tick();
   lookups_.tick();
   waiters_.tick();
   slots_.tick();

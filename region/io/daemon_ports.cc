@@ -30,7 +30,10 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.stretched = region.stretched;
   out.placement = daemon.topology.placement;
   out.region_id = daemon.self->region;
-  out.make_token = [&tokens = *daemon.tokens](const Seen& seen) { return tokens.make(seen); };
+  out.make_token = [&daemon](const Seen& seen) {
+    for (const SeenIn& piece : seen) daemon.engine->note_token(piece);
+    return daemon.tokens->make(seen);
+  };
   out.open_token = [&tokens = *daemon.tokens](BytesView token) { return tokens.open(token); };
   out.predates_disks = [&daemon](const SeenIn& seen) { return daemon.engine->predates_disks(seen); };
   out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };

@@ -449,7 +449,11 @@ void EventLoop::answer(node::ClientReply&& reply, Instant now) {
     return parts_.resp.reply(reply.to, std::move(response));
   }
   slow_.end(reply.to, response);
-  if (response.seen != 0) response.token = parts_.tokens.make({{parts_.node.region, response.seen}});
+  if (response.seen != 0) {
+    const region::SeenIn seen{parts_.node.region, response.seen};
+    parts_.engine.note_token(seen);
+    response.token = parts_.tokens.make({seen});
+  }
   if (HttpServer::is_own(reply.to)) {
     count(http::DoorKind::http);
     return parts_.http.reply(reply.to, std::move(response));

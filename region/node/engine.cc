@@ -214,6 +214,8 @@ class Engine::Impl {
       streams.handle_marked(now, std::exchange(news.marked, {}));
     else if (std::exchange(news.sessions, false))
       streams.handle_sessions(now);
+    else if (std::exchange(news.tokens, false))
+      streams.handle_tokens(now);
     else if (!news.wanted.empty())
       streams.handle_wanted(now, std::exchange(news.wanted, {}));
     else
@@ -502,6 +504,9 @@ std::optional<Error> Engine::refusal_of_regions(uint32_t regions, bool pops) con
 }
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);
+}
+void Engine::note_token(const region::SeenIn& seen) {
+  if (seen.region == impl_->node.state().region) impl_->node.rounds().note_token({seen.stamp});
 }
 Result<int64_t> Engine::audience(pubsub::Kind kind, BytesView channel) const {
   return impl_->broker.audience(kind, channel);

@@ -180,6 +180,8 @@ class Engine {
   std::optional<Error> refusal_of_regions(uint32_t regions, bool pops) const;
   // Whether a session has seen a region before that region lost all of its disks.
   bool predates_disks(const region::SeenIn& seen) const;
+  // Reports that a client gets a token with this piece, and may take that token to another region (rule 110).
+  void note_token(const region::SeenIn& seen);
   // Counts the subscribers that a message would have now. Errc::unavailable: pub/sub cannot be used.
   Result<int64_t> audience(pubsub::Kind kind, BytesView channel) const;
   // Makes the node report that it is not ready, ahead of a drain. The node still serves requests.

@@ -70,6 +70,7 @@ class WanPort final : public wan::Port {
   crdt::DotForm dot_form() const override { return node_.state().compatibility.dot_form(); }
   bool has_room() const override { return node_.state().store.has_room(); }
   crdt::Hlc stamp() override;
+  void mark_all(crdt::Hlc stamp) override { node_.rounds().begin(stamp); }
   bool mark(PartitionId partition, crdt::Hlc at_least, bool entered) override;
   crdt::Hlc marked(PartitionId partition) const override {
     const region::Coordinator* coordinator = node_.peek_coordinator(partition);

@@ -77,6 +77,10 @@ class PeerEcho final : public region::MessageHandler {
   void on(const region::Horizon& m) override { add(m); }
   void on(const region::Raise& m) override { add(m); }
   void on(const region::Raised& m) override { add(m); }
+  void on(const region::RaiseAll& m) override { add(m); }
+  void on(const region::RaisedAll& m) override { add(m); }
+  void on(const region::Covered& m) override { add(m); }
+  void on(const region::TokenIssued& m) override { add(m); }
   void on(const region::AskLeaf& m) override { add(m); }
   void on(const region::Leaf& m) override { add(m); }
   void on(const region::Configuration& m) override { add(m); }

@@ -23,6 +23,7 @@ bool has(BytesView frame, Type type) {
     // The messages of a node stream also count as the messages that they abbreviate (rule 72).
     if (found == wanted || (found == region::MessageType::stream_ack && wanted == region::MessageType::ack) ||
         (found == region::MessageType::stream_append && wanted == region::MessageType::append) ||
+        (found == region::MessageType::raise_all && wanted == region::MessageType::raise) ||
         (found == region::MessageType::chunk_part && wanted == region::MessageType::chunk) ||
         (found == region::MessageType::stream_commit && wanted == region::MessageType::progress))
       return true;

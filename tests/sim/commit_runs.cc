@@ -12,6 +12,7 @@
 #include "tests/sim/node_stream_runs.h"
 #include "tests/sim/paced_runs.h"
 #include "tests/sim/replica_stage.h"
+#include "tests/sim/session_runs.h"
 
 namespace atolldb::sim {
 namespace {
@@ -495,6 +496,14 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: slow disk, writes", writes_meet_long_merge},
       {"commit: slow disk, needed sync", quorum_needs_syncing_follower},
       {"commit: slow disk, saturation", other_region_saturates_disks},
+      {"commit: sessions, old values", sessions_read_old_values},
+      {"commit: sessions, election", sessions_read_after_election},
+      {"commit: sessions, sync", sessions_read_after_sync},
+      {"commit: sessions, restart", sessions_outlast_restart},
+      {"commit: sessions, failover", sessions_outlast_failover},
+      {"commit: sessions, tokens", tokens_hurry_rounds},
+      {"commit: sessions, deposed", round_of_deposed_coordinator},
+      {"commit: sessions, power loss", round_outlasts_power_loss},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: safe moment, short log", unshipped_write_is_dropped},

@@ -379,6 +379,8 @@ void Driver::end(uint32_t index, const region::Response* response) {
     if (operation.session) {
       region::join(client.seen,
                    {RegionId{static_cast<uint16_t>(world_.region_of(operation.machine))}, response->seen});
+      // The other clients keep their sessions on Redis connections, and fetch no tokens.
+      if (operation.client % 2 == 0) world_.issue_token(operation.machine, response->seen);
       client.behinds = operation.rejected() && response->behind ? client.behinds + 1 : 0;
       if (client.behinds >= kBehindsMax) {
         client.seen.clear();

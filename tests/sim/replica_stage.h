@@ -35,6 +35,9 @@ class ReplicaMessages final : region::MessageHandler {
   }
   void on(const region::StreamCommit&) override { tells_progress = true; }
   void on(const region::Raise& m) override { note_asked(m.epoch); }
+  void on(const region::RaiseAll& m) override {
+    for (const auto& of_partition : m.epochs) note_asked(of_partition.second);
+  }
   void on(const region::Confirm& m) override {
     for (const auto& of_partition : m.epochs) note_asked(of_partition.second);
   }

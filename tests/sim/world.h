@@ -232,6 +232,8 @@ class World {
   // at once.
   // `connection`: seven bytes or none; the requests of one have an order (region/io/ports/resp_server.h).
   void request(uint32_t machine, region::Request&& request, OnResponse&& done, BytesView connection = {});
+  // The machine's client port gives out a token with this timestamp, unless the process is gone or paused.
+  void issue_token(uint32_t machine, uint64_t stamp);
   // Serves the runs that play a client port. Requires: the machine runs.
   node::Engine& engine(uint32_t machine);
   // From now on, nodes guard the writes of request() as they guard those of Redis clients (rule 46).

@@ -42,6 +42,10 @@ void World::request(uint32_t i, region::Request&& request, OnResponse&& done, By
      });
 }
 
+void World::issue_token(uint32_t i, uint64_t stamp) {
+  if (serves(i)) engine(i).note_token({topology_.nodes[i % machines()].region, stamp});
+}
+
 node::Engine& World::engine(uint32_t i) { return machines_[i].process->engine; }
 
 size_t World::rows_stored(uint32_t i) {

@@ -98,6 +98,9 @@ class Port {
   // or above `at_least`. With `entered`, it also covers all updates that the coordinator has logged so far.
   // Streams::handle_marked() is called when the watermark is ready. Returns false if it never will be.
   virtual bool mark(PartitionId partition, crdt::Hlc at_least, bool entered) = 0;
+  // Asks for a watermark at `stamp`, a result of stamp(), in all coordinated partitions that can share its
+  // costs (rule 110). Other partitions get no watermark from this call.
+  virtual void mark_all(crdt::Hlc /*stamp*/) {}
   virtual crdt::Hlc marked(PartitionId partition) const = 0;
   // Records, for sessions that come from `region`, that all updates which that region has logged in the
   // partition up to `stamp` are committed here.

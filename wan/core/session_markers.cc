@@ -1,6 +1,7 @@
 // Sends watermarks for sessions that move between regions (rule 18 of docs/internals/replication.md). Without
 // sessions, these watermarks cost nothing. While a region answers sessions, each of its partitions gets a
-// watermark once a second. A partition for which a session waits gets its watermark at once.
+// watermark once a second, and ten times a second while clients fetch tokens (rule 110). A partition for
+// which a session waits gets its watermark at once.
 
 #include <algorithm>
 #include <map>
@@ -20,19 +21,29 @@ void Streams::handle_sessions(Now now) {
   sessions_until_ = now.monotonic + kSessionMarkEvery * 2;  // A round still follows the last session reply.
 }
 
+void Streams::handle_tokens(Now now) {
+  now_ = now;
+  tokens_until_ = now.monotonic + kFastRoundsFor;
+}
+
 // A session token has one timestamp for all partitions of a region, so idle partitions need watermarks, too.
-// They are sent in advance, because nobody could ask for them after this region has failed.
+// They are sent in advance, because nobody could ask for them after this region has failed. One round in
+// each second is complete. The rounds in between skip slow partitions and slow links, which they would
+// burden.
 void Streams::mark_for_sessions() {
-  next_session_marks_ = now_.monotonic + kSessionMarkEvery;
+  const bool is_complete = now_.monotonic >= next_session_marks_;
+  if (is_complete) next_session_marks_ = now_.monotonic + kSessionMarkEvery;
+  next_fast_round_ = now_.monotonic + kFastRoundEvery;
   marked_ = port_.stamp();
+  port_.mark_all(marked_);
   for (const PartitionId partition : port_.coordinated()) {
     for (const RegionId region : port_.regions()) {
       if (region == port_.region()) continue;
       Sending& sending = open_sending(partition, region);
-      sending.session_mark_due = true;
-      if (!sending.open || !port_.up(sending.target)) wake({partition, region}, sending);
+      if (is_complete || !port_.is_backed_up(sending.target)) sending.session_mark_due = true;
+      if (is_complete && (!sending.open || !port_.up(sending.target))) wake({partition, region}, sending);
     }
-    port_.mark(partition, marked_, true);
+    if (is_complete) port_.mark(partition, marked_, true);
   }
 }
 
@@ -50,6 +61,7 @@ void Streams::on(const AskMarker& m) {
 
 void Streams::handle_marked(Now now, const std::set<PartitionId>& partitions) {
   now_ = now;
+  if (now.monotonic < tokens_until_) skip_beat(now);  // A watermark is of no use without its updates.
   // Idle partitions share a SameMarkers message if their target, old timestamp and new timestamp are equal.
   std::map<std::tuple<NodeNumber, crdt::Hlc, crdt::Hlc>, std::vector<PartitionId>> same;
   for (const PartitionId partition : partitions) {

@@ -278,7 +278,7 @@ void Streams::handle_tick(Now now) {
   now_ = now;
   if (now.monotonic >= next_sweep_) sweep();
   if (!fresh_.empty() && now.monotonic >= next_batch_) send_fresh();
-  if (next_session_marks_ < sessions_until_ && now.monotonic >= next_session_marks_) mark_for_sessions();
+  if (now.monotonic >= next_round()) mark_for_sessions();
   if (now.monotonic < next_tick_) return;
   next_tick_ = now.monotonic + kTickEvery;
   syncs_.tick();

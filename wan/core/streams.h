@@ -58,6 +58,8 @@ class Streams final : private MessageHandler {
   // A stream waits at least this long for an Ack. This exceeds any round trip on earth, including its queues.
   static constexpr Duration kPatience = Duration::seconds(3);
   static constexpr Duration kSessionMarkEvery = Duration::millis(1000);
+  // While clients fetch tokens, rounds of watermarks have this interval, and go on for this long (rule 110).
+  static constexpr Duration kFastRoundEvery = Duration::millis(100), kFastRoundsFor = Duration::millis(500);
   static constexpr Duration kAskEvery = Duration::millis(300);
   static constexpr Duration kExchangeEvery = Duration::seconds(2);
   static constexpr size_t kBatchBytes = 512u << 10;
@@ -78,6 +80,8 @@ class Streams final : private MessageHandler {
   // Reports that this region is serving sessions. Other regions then get watermarks of every partition,
   // because a session that moves there may read any partition, and this region may have failed by then.
   void handle_sessions(Now now);
+  // Reports that clients of this region have got tokens, which they may take to another region at any moment.
+  void handle_tokens(Now now);
   // Reports that the local coordinators of these partitions have the requested watermarks ready.
   void handle_marked(Now now, const std::set<PartitionId>& partitions);
   // Asks other regions for the watermarks that local sessions wait for.
@@ -96,8 +100,7 @@ class Streams final : private MessageHandler {
   // Returns how late this node's event loop has recently been.
   uint32_t stall_ms(Instant now) const { return static_cast<uint32_t>(stall_ms_.max(now)); }
   Instant next_deadline() const {
-    Instant next = idle() ? next_sweep_ : next_tick_;
-    if (next_session_marks_ < sessions_until_) next = std::min(next, next_session_marks_);
+    const Instant next = std::min(idle() ? next_sweep_ : next_tick_, next_round());
     return fresh_.empty() ? next : std::min(next, next_batch_);
   }
 
@@ -243,6 +246,11 @@ class Streams final : private MessageHandler {
   void open(PartitionId partition, RegionId region, Sending& sending);
   void send_fresh();
   void note_acknowledged(const Key& key, Sending& sending, const crdt::DotSet& dots);
+  Instant next_round() const {
+    if (next_fast_round_ < tokens_until_) return next_fast_round_;
+    return next_session_marks_ < sessions_until_ ? std::max(next_session_marks_, next_fast_round_)
+                                                 : Instant::never();
+  }
   void mark_for_sessions();
   void look_if_covered(const Key& key);
   void tell_of_silent_regions();
@@ -365,6 +373,7 @@ class Streams final : private MessageHandler {
   std::set<PartitionId> marking_;   // partitions whose watermark is due with the next tick
   crdt::Hlc marked_;                // the timestamp of the latest round of session watermarks
   Instant sessions_until_{INT64_MIN / 2}, next_session_marks_{INT64_MIN / 2};
+  Instant tokens_until_{INT64_MIN / 2}, next_fast_round_{INT64_MIN / 2};
   std::map<PartitionId, SessionMark> session_marks_;  // the last session watermark of each partition
   Backlog backlog_;                                   // admitted updates of blocked partitions
   std::deque<Key> dropped_;  // streams that dropped updates, queued until backlog_ has room for a resend

@@ -52,6 +52,7 @@ std::optional<LinkLane> lane_of_type(BytesView message, bool is_small) {
     case MessageType::confirm:
     case MessageType::stands:
     case MessageType::raised:
+    case MessageType::raised_all:
     case MessageType::hint_kept:
     case MessageType::witnessed:  // No vote may overtake the news of a rollback.
       return canary("vote_waits_in_line") ? LinkLane::large_replies : LinkLane::votes;

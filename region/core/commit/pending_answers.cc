@@ -27,8 +27,9 @@ bool PendingAnswers::is_paced(const Response& response) {
 
 void PendingAnswers::send(PendingAnswer& answer) const {
   if (answer.session)
-    replies_.note_session(answer.response,
-                          answer.stamp == crdt::Hlc{} ? std::max(committed_, answer.raised) : answer.stamp);
+    replies_.note_session(answer.response, answer.stamp == crdt::Hlc{}
+                                               ? stamp_of_read(answer.last_change, answer.raised)
+                                               : answer.stamp);
   replies_.send(answer.to, std::move(answer.response));
 }
 

@@ -3,6 +3,7 @@
 // the write. The answer to a read waits until its data is committed, and enough replicas have confirmed the
 // epoch since the read began (docs/internals/replication.md, rules 7 to 9).
 
+#include <algorithm>
 #include <list>
 #include <memory>
 #include <optional>
@@ -46,6 +47,8 @@ struct PendingAnswer {
   bool session = false;
   // The session's token gets this timestamp or, if it is unset, the latest committed timestamp.
   crdt::Hlc stamp;
+  // The answer shows nothing that has changed after this timestamp, so the token needs no later one.
+  crdt::Hlc last_change = LastChanges::kUnknown;
   // For a large answer, these are its size and the period in which LargeAnswers has counted it.
   size_t bytes = 0;
   uint64_t period = 0;
@@ -100,6 +103,12 @@ class PendingAnswers {
   // Records the timestamp of a committed update.
   void note_committed(crdt::Hlc stamp) { committed_ = std::max(committed_, stamp); }
   crdt::Hlc committed() const { return committed_; }
+  // Returns the session's timestamp for a read of committed data, which has hidden values that had expired by
+  // `expired_until`, or none if that is zero.
+  crdt::Hlc stamp_of_read(crdt::Hlc last_change, crdt::Hlc expired_until) const {
+    return expired_until == crdt::Hlc{} ? std::min(committed_, last_change)
+                                        : std::max(committed_, expired_until);
+  }
 
   // Records that W logs have this timestamp, so that the partition's time cannot fall below it any more.
   void note_raised(crdt::Hlc stamp) { raised_ = std::max(raised_, stamp); }

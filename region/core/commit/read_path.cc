@@ -27,10 +27,16 @@ bool ReadPath::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
          term_.quorum.is_confirmed_by(to.via, r);
 }
 
+void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response) {
+  const bool is_of_one_key = request.session && info_of(request.op).site == OpSite::value;
+  answer(request, to, deadline, std::move(response), false,
+         is_of_one_key ? term_.partition.last_changes.of(request.key) : LastChanges::kUnknown);
+}
+
 // A reply also implies that the conditional writes which the election has missed never happened. So that
 // later elections agree, all R replicas first log that this epoch has begun to serve (rule 12).
 void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response,
-                      bool of_all_keys) {
+                      bool of_all_keys, crdt::Hlc last_change) {
   if (is_stale(request)) {
     response.stale = true;
     return term_.replies.send_uncommitted(request, to, std::move(response));
@@ -41,6 +47,7 @@ void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadlin
   if (!partition.epochs.has_logged_entered(term_.epoch)) log_entered_();
   if (!canary("read_before_entered") && !verdicts_are_faulty()) answer.entered = term_.epoch;
   answer.r = request.r;
+  answer.last_change = last_change;
   if (canary("promise_confirms_later_reads") && is_confirmed_by_sender(to, answer.r))
     term_.quorum.find(to.via)->stands_round = UINT64_MAX;
   const bool is_confirmed =
@@ -73,7 +80,8 @@ Response ReadPath::read_committed(const Request& request, Bytes& memory) const {
   const crdt::Hlc expired_until = crdt::Hlc::from_wall(partition.data().passed());
   if (expired_until > answers_.raised()) response.outcome = Outcome::rejected;
   if (response.outcome == Outcome::done)
-    term_.replies.note_session(response, std::max(answers_.committed(), expired_until));
+    term_.replies.note_session(response,
+                               answers_.stamp_of_read(partition.last_changes.of(request.key), expired_until));
   return response;
 }
 

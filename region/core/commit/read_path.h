@@ -29,9 +29,11 @@ class ReadPath {
   // Marks the response as stale if the request's session has chosen not to wait for another region.
   void mark_if_behind(const Request& request, Response& response) const;
   // Sends the response once all updates of the key are committed, and R-1 replicas have confirmed the epoch.
-  // With `of_all_keys`, the response waits for the present updates of all keys.
+  void answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response);
+  // This overload serves requests that may have read further keys. With `of_all_keys`, the response waits for
+  // the present updates of all keys. `last_change` is that of PendingAnswer.
   void answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response,
-              bool of_all_keys = false);
+              bool of_all_keys, crdt::Hlc last_change);
   // Reads one key of a shared read (rule 66). Returns declined() if answer() would wait for anything but the
   // confirmation of the epoch, which is left to the caller.
   Response read_committed(const Request& request, Bytes& memory) const;

@@ -97,6 +97,7 @@ void Coordinator::on_synced() {
   for (Follower& follower : term_.quorum.followers()) follower.exchange_asked = Instant{INT64_MIN / 2};
   if (term_.active) {
     answers_.note_committed(term_.partition.raise_stamp(term_.next_stamp()));
+    if (!canary("sync_raises_no_floor")) term_.partition.last_changes.raise_floor(term_.partition.stamp());
     scheduler_.records().load();
   }
   on_caught_up();
@@ -120,6 +121,7 @@ void Coordinator::count_promises() {
     follower.progress_whole = true;
     progress_.note_acknowledged();
     term_.partition.mark_committed(promise.committed);
+    if (!canary("promise_lacks_watermarks")) term_.partition.remote.cover(promise.covered);
     answers_.note_committed(term_.partition.stamp());
     if (!term_.active) continue;
     progress_.note_committed(promise.committed);
@@ -174,6 +176,7 @@ void Coordinator::activate() {
   // watermark may have covered the timestamp of an uncommitted update that the election has found.
   term_.partition.raise_stamp(term_.next_stamp());
   answers_.note_committed(term_.partition.stamp());
+  if (!canary("election_raises_no_floor")) term_.partition.last_changes.raise_floor(term_.partition.stamp());
   term_.node.note(LogLevel::debug, "coordinates partition=" + std::to_string(raw(term_.partition.id)) +
                                        " epoch=" + to_string(term_.epoch) + " in_flight=" +
                                        std::to_string(term_.partition.commits.uncommitted().size()));

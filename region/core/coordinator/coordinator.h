@@ -132,6 +132,8 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
 
   // Asks for a watermark of this region, as Watermarks::want() does.
   bool want_watermark(crdt::Hlc at_least, bool entered);
+  // Requires: active().
+  Watermarks& watermarks() { return *watermarks_; }
   crdt::Hlc watermark() const { return watermarks_->latest(); }
   crdt::Hlc raised_stamp() const { return watermarks_->raised(); }
   // No earlier coordinator has committed an update or made a watermark after this timestamp. Requires:

@@ -171,7 +171,8 @@ void Coordinator::resume_sessions() {
 }
 
 void Coordinator::on_covered() {
-  progress_.note_covered();
+  // With the feature, ReceivedWatermarks tells the followers of all partitions at once.
+  if (!term_.node.compatibility.allows(Feature::node_watermarks)) progress_.note_covered();
   resume_sessions();
 }
 

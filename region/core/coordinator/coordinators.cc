@@ -284,6 +284,7 @@ bool Coordinators::enter(PartitionId id, const Entry& entry) {
   // An entry without an epoch is logged under the last epoch known to have served. Using the promised epoch
   // would claim that its election's decisions are on W replicas, which may not be true yet (rule 12).
   const Merged merged = partition.merge(partition.epochs.entered(), in, *delta);
+  if (merged == Merged::merged) partition.last_changes.forget_floor();
   if (merged == Merged::merged && coordinator != nullptr && !in.pending())
     work_.effects.logged(node_.store.log_end(), id, delta->dot());
   // A compaction of the version vector (rule 38) adds no-op dots, which this node must acknowledge, too.

@@ -1,8 +1,8 @@
 #pragma once
 // Defines the messages between the nodes of a cluster. A frame is a header and any number of messages. The
 // header applies to all its messages: it names the sending process, its synced log position, and whether it
-// is a voting member. Promise, Ack, StreamAck, Stands and Raised are votes, which are sent only after what
-// they report is synced. Rule numbers refer to docs/internals/replication.md. The encoding is in
+// is a voting member. Promise, Ack, StreamAck, Stands, Raised and RaisedAll are votes, which are sent only
+// after what they report is synced. Rule numbers refer to docs/internals/replication.md. The encoding is in
 // formats/peer.md.
 //
 // Views inside a decoded message borrow from the frame.
@@ -26,6 +26,7 @@
 #include "region/core/formats/protections.h"
 #include "region/core/formats/repair_messages.h"
 #include "region/core/formats/stream_messages.h"
+#include "region/core/formats/watermark_messages.h"
 #include "region/request/health.h"
 #include "storage/interface/store.h"
 #include "topology/region_placement.h"
@@ -77,6 +78,10 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(22, progress_lost, ProgressLost)  \
   X(23, raise, Raise)                 \
   X(24, raised, Raised)               \
+  X(176, raise_all, RaiseAll)         \
+  X(177, raised_all, RaisedAll)       \
+  X(178, covered, Covered)            \
+  X(179, token_issued, TokenIssued)   \
   X(25, offer, Offer)                 \
   X(143, ask_sync, AskSync)           \
   X(144, sync_state, SyncState)       \
@@ -236,11 +241,15 @@ struct Promise {  // Grants a Prepare, and reports which updates the replica has
   // These pending conditional writes are not in `clock`. Each comes with the epoch that last decided on it.
   std::vector<std::pair<Dot, Epoch>> pending;
   uint64_t ids_forgotten_ms = 0;  // Request ids made up to this time may be missing at this replica.
+  // The region has reached these watermarks of other regions (rule 110).
+  std::vector<std::pair<RegionId, crdt::Hlc>> covered = {};
   void fields(auto& io) {
     io(partition, epoch, clock, committed, stamp, lost_epoch, needs_exchange);
-    io.behind(entered.number != 0 || !pending.empty() || ids_forgotten_ms != 0, entered);
-    io.behind(!pending.empty() || ids_forgotten_ms != 0, pending);
-    io.behind(ids_forgotten_ms != 0, ids_forgotten_ms);
+    const bool with_ids = ids_forgotten_ms != 0 || !covered.empty();
+    io.behind(entered.number != 0 || !pending.empty() || with_ids, entered);
+    io.behind(!pending.empty() || with_ids, pending);
+    io.behind(with_ids, ids_forgotten_ms);
+    io.behind(!covered.empty(), covered);
   }
 };
 struct Late {  // Carries updates that the receiver lacks: repairs, or those ahead of a promise (rule 11).
@@ -271,8 +280,8 @@ struct Progress {  // Tells a replica which updates are committed, and which all
   crdt::DotSet committed, confirmed;
   bool whole = true;    // If false, only the actors that changed since the last Progress are listed.
   uint64_t number = 0;  // Counts the coordinator's reports to this replica, so that a lost report is noticed.
-  // These are the other regions' watermarks that this region has reached (rule 18). They are sent when they
-  // change, so that the next coordinator knows them.
+  // These are the other regions' watermarks that this region has reached (rule 18). A complete report has
+  // them, so that the next coordinator knows them. Before format 17, every change is reported here, too.
   std::vector<std::pair<RegionId, crdt::Hlc>> covered;
   crdt::DotSet applied = {};  // updates of this region that W replicas have durably applied (rule 12)
   void fields(auto& io) {

@@ -16,6 +16,7 @@
 #include "region/core/formats/clock_report.h"
 #include "region/core/formats/entry.h"
 #include "region/core/formats/history_gap.h"
+#include "region/core/formats/watermark_messages.h"
 #include "topology/region_placement.h"
 
 namespace atolldb::region {
@@ -40,7 +41,9 @@ namespace atolldb::region {
   X(17, HintRecord)            \
   X(18, WeakRecord)            \
   X(19, EventFlagsRecord)      \
-  X(20, ClockRecord)
+  X(20, ClockRecord)           \
+  X(21, StampsRecord)          \
+  X(22, CoveredRecord)
 
 struct StartRecord {  // A process began. This is the first record of that process.
   uint32_t start = 0, random = 0;
@@ -171,6 +174,15 @@ struct StampRecord {  // The partition's later updates get timestamps above `sta
     io.behind(entered.number != 0, entered);
   }
 };
+struct StampsRecord {  // Stands for a StampRecord of each of these partitions (rule 110).
+  crdt::Hlc stamp;
+  std::vector<PartitionId> partitions;
+  void fields(auto& io) { io(stamp, partitions); }
+};
+struct CoveredRecord {  // This region has reached these watermarks of other regions (rule 110).
+  std::vector<SharedWatermark> watermarks;
+  void fields(auto& io) { io(watermarks); }
+};
 struct ResetRecord {  // A row was damaged, so the partition begins again with an empty version vector.
   PartitionId partition{};
   void fields(auto& io) { io(partition); }
@@ -196,10 +208,11 @@ struct EventFlagsRecord {  // The region's `notify-keyspace-events`; the highest
 ATOLL_LOG_RECORDS(X)
 #undef X
 
-using Record = std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord,
-                            StandingRecord, PullBeginRecord, PullChunkRecord, PullAbandonRecord,
-                            PullAppliedRecord, RegainedRecord, ResetRecord, VerdictRecord, StampRecord,
-                            DifferenceBeginRecord, HintRecord, WeakRecord, EventFlagsRecord, ClockRecord>;
+using Record =
+    std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord, StandingRecord,
+                 PullBeginRecord, PullChunkRecord, PullAbandonRecord, PullAppliedRecord, RegainedRecord,
+                 ResetRecord, VerdictRecord, StampRecord, DifferenceBeginRecord, HintRecord, WeakRecord,
+                 EventFlagsRecord, ClockRecord, StampsRecord, CoveredRecord>;
 
 template <typename R>
 Bytes to_bytes(const R& record) {

@@ -28,10 +28,22 @@ bool Watermarks::want(crdt::Hlc at_least, bool entered) {
 // have the timestamp, later coordinators respect it too, because any N-W+1 promises include one such log. The
 // watermark also waits for earlier updates to commit, or a later coordinator might not find them.
 void Watermarks::begin() {
-  ensure(!making_, "one watermark is made at a time");
   if (!term_.partition.log_stamp(std::max(term_.partition.stamp(), wanted_)))
     return;  // The store has no room. The next tick tries again.
+  await_logs();
+  ask();
+}
+
+void Watermarks::join_round(crdt::Hlc stamp) {
+  ensure(term_.partition.stamp() == stamp, "a round has raised the timestamps of its partitions");
+  wanted_ = std::max(wanted_, stamp);
+  await_logs();
+}
+
+void Watermarks::await_logs() {
+  ensure(!making_, "one watermark is made at a time");
   making_ = std::make_unique<Making>();
+  making_->asked = term_.now();
   making_->stamp = term_.partition.stamp();
   making_->uncommitted.reserve(term_.partition.commits.uncommitted().size());
   for (const auto& [dot, entered] : term_.partition.commits.uncommitted())
@@ -44,7 +56,6 @@ void Watermarks::begin() {
     alive->making_->own = true;
     alive->complete();
   });
-  ask();
 }
 
 void Watermarks::ask() {

@@ -21,6 +21,12 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
   // Makes latest() rise to `at_least` or above. If `entered` is set, the watermark also covers all updates
   // that the partition has so far. Returns false if `at_least` is further ahead than clock skew allows.
   bool want(crdt::Hlc at_least, bool entered);
+  // Returns whether the partition can take part in its node's round for this timestamp (rule 110).
+  bool may_join_round(crdt::Hlc stamp) const {
+    return !making_ && latest_ < stamp && term_.partition.stamp() <= stamp;
+  }
+  // Works like want(), but the caller has logged the timestamp, and asks the followers to log it.
+  void join_round(crdt::Hlc stamp);
   crdt::Hlc latest() const { return latest_; }
   // W logs have this timestamp. It exceeds latest() only if full disks keep earlier updates from committing,
   // or while prepared updates wait for their decisions.
@@ -49,6 +55,7 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
   bool awaits_prepared(Making& made) const;
   void publish(crdt::Hlc stamp);
   void begin();
+  void await_logs();
   void ask();
   void retry();
   bool is_raised() const;  // Returns whether W logs have the timestamp.

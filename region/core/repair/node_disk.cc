@@ -295,6 +295,22 @@ struct NodeDisk::Replay {
     return ok();
   }
 
+  Status apply(const StampsRecord& r) const {
+    for (const PartitionId id : r.partitions)
+      if (Status applied = (*this)(StampRecord{id, r.stamp}); !applied) return applied;
+    return ok();
+  }
+
+  Status apply(const CoveredRecord& r) const {
+    for (const SharedWatermark& watermark : r.watermarks)
+      for (const PartitionId id : watermark.partitions)
+        if (Partition* p = disk.partitions_.wake(id)) {
+          p->remote.cover(watermark.region, watermark.stamp);
+          p->note_changed();
+        }
+    return ok();
+  }
+
   Status apply(Partition& p, const ResetRecord& r) const {
     disk.held_.damaged.erase(r.partition);
     return p.replay_reset();

@@ -165,7 +165,8 @@ void Acceptor::prepare(NodeNumber from, const Prepare& m) {
                   false,
                   partition_.epochs.entered(),
                   {},
-                  partition_.request_ids.forgotten_ms()};
+                  partition_.request_ids.forgotten_ms(),
+                  partition_.lasting_watermarks()};
   crdt::DotSet lacks = crdt::minus(partition_.data().clock(), m.clock);
   for (const auto& [dot, pending] : partition_.conditional.pending()) {
     promise.pending.emplace_back(dot, pending.judged);
@@ -291,7 +292,7 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
     out_.send(from, ProgressLost{partition_.id, m.epoch});
   if (had_pending && may_acknowledge()) acknowledge(from, m.epoch, std::move(*applied));
   partition_.commits.note_applied_by_quorum(m.applied);
-  for (const auto& [region, stamp] : m.covered) partition_.remote.cover(region, stamp);
+  partition_.remote.cover(m.covered);
   crdt::DotSet confirmed = m.confirmed;
   confirmed.intersect(partition_.data().clock());
   if (partition_.backlog.confirmed().covers(confirmed)) return;
@@ -327,13 +328,17 @@ void Acceptor::note_applied(size_t bytes) {
   out_.want_sync(store_.log_end());
 }
 
+bool Acceptor::admit_raise(NodeNumber from, const Epoch& epoch) {
+  if (standing_ != Standing::vote) return false;
+  if (!canary("deposed_coordinator_raises") && refuse_if_outdated(from, epoch)) return false;
+  partition_.epochs.hear(epoch);
+  if (!store_.has_reserve()) return false;
+  if (partition_.promised() < epoch) partition_.promise(epoch);
+  return true;
+}
+
 void Acceptor::raise(NodeNumber from, const Raise& m) {
-  if (standing_ != Standing::vote) return;
-  if (refuse_if_outdated(from, m.epoch)) return;
-  partition_.epochs.hear(m.epoch);
-  if (!store_.has_reserve()) return;
-  if (partition_.promised() < m.epoch) partition_.promise(m.epoch);
-  if (!partition_.log_stamp(m.stamp)) return;
+  if (!admit_raise(from, m.epoch) || !partition_.log_stamp(m.stamp)) return;
   out_.send_when(store_.log_end(), from, Raised{partition_.id, m.epoch, m.stamp});
 }
 

@@ -51,6 +51,9 @@ class Acceptor {
   void commit(const StreamSource& source, const NumberedUpdate& update);
   // Rule 18: logs the timestamp of a watermark, and promises the epoch.
   void raise(NodeNumber from, const Raise& m);
+  // Rule 110: works like raise(), but leaves the timestamp and the reply to the caller. Returns false if the
+  // replica refuses.
+  bool admit_raise(NodeNumber from, const Epoch& epoch);
 
   // -- Read repair (rule 34)
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "region/core/state/preload.h"
 
 namespace atolldb::region {
@@ -68,6 +69,17 @@ std::vector<Partition*> HeldPartitions::take_awake() {
       if (std::exchange(due_[raw(partition->id)], Instant::never()) != Instant::never()) --timers_;
   }
   return std::exchange(awake_, {});
+}
+
+bool HeldPartitions::log_stamp(const std::vector<PartitionId>& ids, crdt::Hlc to) {
+  if (ids.empty() || !node_.store.has_reserve()) return false;
+  if (!canary("round_not_logged"))
+    journal_.commit_from_reserve({.records = {to_bytes(StampsRecord{to, ids})}});
+  for (const PartitionId id : ids) {
+    at(id)->note_logged_stamp(to);
+    at(id)->note_changed();
+  }
+  return true;
 }
 
 void HeldPartitions::wake_all() {

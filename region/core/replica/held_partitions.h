@@ -51,6 +51,10 @@ class HeldPartitions {
   std::vector<Partition*> take_awake();
   bool all_rest() const { return awake_.empty() && timers_ == 0 && missed_.none(); }
 
+  // Does what Partition::log_stamp() does for each of these partitions, with one record (rule 110). Returns
+  // false, and does nothing, if the list is empty or the store has no room.
+  bool log_stamp(const std::vector<PartitionId>& ids, crdt::Hlc to);
+
   MissedUpdates& missed() { return missed_; }
 
  private:

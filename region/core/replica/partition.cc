@@ -139,6 +139,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const bool fresh =
       !is_held && record.verdict == Verdict::none && is_fresh(delta.dot(), record.epoch, record.stamp);
   raise_stamp(entry.stamp);
+  last_changes.note(delta, entry.stamp);
   const SharedBytes shared = is_shared ? share_logged_update(batch) : SharedBytes();
   if (!waits) {
     if (is_held) conditional.remove(held);
@@ -457,6 +458,7 @@ void Partition::note_confirmed(const crdt::DotSet& dots) {
 
 void Partition::unstage(storage::Batch& batch) {
   staging.remove_merged(batch);
+  last_changes.forget_floor();
   if (data_.pulling()) chunk_ends_.emplace(data_.pull_cursor());
   if (!staging.is_merging()) chunk_ends_.clear();
 }

@@ -32,6 +32,7 @@
 #include "region/core/replica/conflict_index.h"
 #include "region/core/replica/entered_deltas.h"
 #include "region/core/replica/epochs.h"
+#include "region/core/replica/last_changes.h"
 #include "region/core/replica/outbox_index.h"
 #include "region/core/replica/progress_watch.h"
 #include "region/core/replica/remote_progress.h"
@@ -96,6 +97,7 @@ class Partition {
   StagedChunks staging;
   EnteredDeltas entered_deltas;
   RemoteProgress remote;
+  LastChanges last_changes{node_, work_.key_stamps};
   ProgressOrder progress_order;
   UncommittedWatch uncommitted_watch;
   // This process has reserved these dots for prepared updates, whose records have these keys (rule 108).
@@ -304,6 +306,8 @@ class Partition {
   // Returns whether the state has changed since the last checkpoint.
   bool dirty() const;
   void note_changed() { dirty_ = true; }
+  // Returns the other regions' watermarks for a checkpoint or a promise. Before format 17, it returns none.
+  RemoteProgress::Covered lasting_watermarks() const;
   // Takes a snapshot of the state that a checkpoint keeps beside the rows.
   storage::MetaEncoder snapshot_state() const;
   // Adds the update of an unfinished merge to a checkpoint, or removes the update of a merge that has ended.

@@ -76,6 +76,7 @@ storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainH
          batch.records.back());
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
   raise_stamp(entry.stamp);
+  last_changes.note(head.key, entry.stamp);
   dirty_ = true;
   if (is_merged) commits.enter(head.dot, head.key, entry.stamp);
   const storage::LogPosition at = journal_.commit_reused();

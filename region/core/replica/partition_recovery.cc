@@ -56,10 +56,12 @@ struct State {
   bool is_half_merged = false;
   uint64_t merged_section = 0, unmerged_parts = 0;  // See Replica::UnfinishedMerge.
   std::vector<uint64_t> sizes;  // Older programs skip these DatabaseSizes, and write the state without them.
+  RemoteProgress::Covered covered;
   void fields(auto& io) {
     io(committed, confirmed, promised, stamp, lost_epoch, ids_forgotten_ms, ids, exchanging, sync.clock,
        sync.staged, sync.merged, sync.complete, data);
-    const bool has_merge = is_half_merged || !sizes.empty(), has_changes = has_merge || !changes.empty(),
+    const bool has_sizes = !sizes.empty() || !covered.empty();
+    const bool has_merge = is_half_merged || has_sizes, has_changes = has_merge || !changes.empty(),
                has_receipts = has_changes || !receipts.empty();
     const bool counted = has_receipts || !counts.empty(), aged = counted || !ages.empty();
     const bool applied = aged || !applied_by_quorum.empty(), differs = applied || !equal.empty();
@@ -77,7 +79,8 @@ struct State {
     io.behind(has_receipts, receipts);
     io.behind(has_changes, changes);
     io.behind(has_merge, is_half_merged, merged_section, unmerged_parts);
-    io.behind(!sizes.empty(), sizes);
+    io.behind(has_sizes, sizes);
+    io.behind(!covered.empty(), covered);
   }
 };
 
@@ -218,6 +221,11 @@ void Partition::note_checkpoint(const std::optional<storage::LogRange>& imaged) 
   if (imaged) conditional.forget_places_before(imaged->end);
 }
 
+RemoteProgress::Covered Partition::lasting_watermarks() const {
+  if (!node_.compatibility.allows(Feature::node_watermarks)) return {};
+  return {remote.covered().begin(), remote.covered().end()};
+}
+
 storage::MetaEncoder Partition::snapshot_state() const {
   State state;
   state.committed = commits.committed();
@@ -238,6 +246,7 @@ storage::MetaEncoder Partition::snapshot_state() const {
   state.merged_section = has_abandoned_merge_ ? kAbandonedSection : merge.section;
   state.unmerged_parts = merge.left;
   state.sizes = data_.digests().sizes().image();
+  state.covered = lasting_watermarks();
   state.ages = backlog.ages.groups();
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
@@ -295,6 +304,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   }
   for (const auto& [key, dots] : state.journalled) backlog.journalled.join(key, dots);
   learns_in_ = state.learns_in;
+  remote.cover(state.covered);
   backlog.ages.restore(std::move(state.ages));
   conflicts.restore(start);
   held_.fences.reload(id);

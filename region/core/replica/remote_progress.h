@@ -1,10 +1,12 @@
 #pragma once
 // Holds the progress of replication between this partition and the other regions, as wan/core reports it.
-// None of this is stored on disk, because the other regions report it again.
+// The watermarks are stored on disk (received_watermarks.h), because a failed region cannot report them
+// again.
 
 #include <algorithm>
 #include <map>
 #include <utility>
+#include <vector>
 
 #include "crdt/base/ids.h"
 #include "crdt/causality/dot_set.h"
@@ -14,6 +16,8 @@ namespace atolldb::region {
 
 class RemoteProgress {
  public:
+  using Covered = std::vector<std::pair<RegionId, crdt::Hlc>>;
+
   // Returns each region's watermark: all updates of that region up to this timestamp are committed here.
   const std::map<RegionId, crdt::Hlc>& covered() const { return covered_; }
   crdt::Hlc covered_of(RegionId region) const {
@@ -23,8 +27,16 @@ class RemoteProgress {
   // Raises a region's watermark. Returns false if the watermark was that high already.
   bool cover(RegionId region, crdt::Hlc stamp) {
     crdt::Hlc& covered = covered_[region];
-    return std::exchange(covered, std::max(covered, stamp)) < stamp;
+    if (stamp <= covered) return false;
+    covered = stamp;
+    has_unlogged_ = true;
+    return true;
   }
+  void cover(const Covered& watermarks) {
+    for (const auto& [region, stamp] : watermarks) cover(region, stamp);
+  }
+  // Returns whether a watermark has risen since the last call.
+  bool take_unlogged() { return std::exchange(has_unlogged_, false); }
   void forget_watermarks() { covered_.clear(); }
 
   // Records the version vector of a region's latest watermark.
@@ -48,7 +60,7 @@ class RemoteProgress {
   std::map<RegionId, crdt::Hlc> covered_;
   std::map<RegionId, crdt::DotSet> held_;
   crdt::DotSet have_;
-  bool has_news_ = false;
+  bool has_news_ = false, has_unlogged_ = false;
 };
 
 }  // namespace atolldb::region

@@ -195,7 +195,7 @@ void ReadBarriers::on_points(NodeNumber from, uint32_t process, const ReadPoints
   const bool counts = answer.points.size() == asked.size() && at->own_start == node_.own.start &&
                       !node_.own.joining && node_.held.missing.empty();
   for (size_t i = 0; i < asked.size(); ++i) {
-    const Partition& partition = *partitions_.peek(asked[i]);
+    Partition& partition = *partitions_.find(asked[i]);
     const Epoch promised = partitions_.acceptor(asked[i]).promise_for(from, node_.journal.durable);
     if (!counts || !is_at_read_point(partition, promised, process, answer.points[i])) {
       pause(asked[i]);
@@ -205,6 +205,9 @@ void ReadBarriers::on_points(NodeNumber from, uint32_t process, const ReadPoints
     slot.passed_in = answer.token;
     slot.is_busy = partition.commits.any_uncommitted();
     slot.seen = answer.points[i].seen;
+    // The partition's own timestamp covers the pending writes that this replica has recovered from its disk.
+    if (slot.seen != 0)
+      partition.last_changes.adopt_floor(promised, std::max(crdt::Hlc{slot.seen}, partition.stamp()));
     slot.time_ms = answer.time_ms + answer.points[i].ahead_ms;
   }
   Barriers ended;
@@ -263,7 +266,7 @@ Response ReadBarriers::read_at_point(const KeyPlace& place, KeyView key, const R
   if (is_readable)
     data.set_time(canary("barrier_uses_own_time") ? partition.stamp().wall_ms() : slot.time_ms);
   Response response = is_readable ? read_rows(data) : declined();
-  response.seen = slot.seen;
+  response.seen = std::min(slot.seen, partition.last_changes.of(key).value);
   if ((data.passed() > 0 && !canary("barrier_shows_expiry")) || node_.held.damaged.contains(place.partition))
     response = declined();
   return response;

@@ -509,7 +509,8 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
       continue;
     }
     if (!update) {
-      reads_.answer(request, waiter.to, waiter.deadline, std::move(response), awaits_all);
+      reads_.answer(request, waiter.to, waiter.deadline, std::move(response), awaits_all,
+                    last_change_seen_by(waiter));
       continue;
     }
     PendingAnswer& answer =
@@ -531,6 +532,21 @@ bool KeyScheduler::has_read_uncommitted(const KeyWaits::Waiter& waiter) const {
   };
   if (!waiter.claim) return has_any(waiter.request.key);
   return waiter.claim->is_whole() || std::ranges::any_of(waiter.claim->keys(), has_any);
+}
+
+// A transaction of several requests, and the check of an earlier write, can reveal keys that the claim does
+// not name.
+crdt::Hlc KeyScheduler::last_change_seen_by(const KeyWaits::Waiter& waiter) const {
+  const Request& request = waiter.request;
+  if (!request.session || has_whole_group(waiter) || request.passes_holds || is_uncommitted(request) ||
+      has_flag(request, TransactionFlag::continues) || arg::HasCommitStep::of(request) ||
+      arg::HasChecks::of(request) || info_of(request.op).site == OpSite::partition)
+    return LastChanges::kUnknown;
+  const LastChanges& changes = term_.partition.last_changes;
+  crdt::Hlc latest = changes.of(request.key);
+  if (waiter.claim)
+    for (const Key& key : waiter.claim->keys()) latest = std::max(latest, changes.of(key));
+  return latest;
 }
 
 // The keys with a section need no claim, because all their requests wait for the pending update anyway.

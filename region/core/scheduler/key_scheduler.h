@@ -80,6 +80,7 @@ class KeyScheduler {
   Status check_holds(KeyWaits::Waiter& first);
   Status begin_or_resume(KeyWaits::Waiter& first);
   bool has_read_uncommitted(const KeyWaits::Waiter& waiter) const;
+  crdt::Hlc last_change_seen_by(const KeyWaits::Waiter& waiter) const;
   void keep_read_keys(std::span<const Finished> all, const Dot& update);
   void line_up(KeyBatch& open);
   bool wait_in_line(const Key& key, KeyBatch& open);

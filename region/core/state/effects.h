@@ -46,6 +46,7 @@ class Effects {
     std::set<PartitionId> marked;                                  // These partitions have a new watermark.
     std::map<std::pair<PartitionId, RegionId>, crdt::Hlc> wanted;  // watermarks that local sessions wait for
     bool sessions = false;                                         // Replies went to sessions in this region.
+    bool tokens = false;   // Clients of this region have got tokens with recent timestamps.
     bool awaited = false;  // A client waits until other regions have its write.
   };
 

@@ -28,6 +28,8 @@ namespace atolldb::region {
 struct Host {
   size_t walked_max = kWalkedMax;  // This is at least 1.
   FoldPace folds;
+  size_t key_stamp_slots =
+      size_t{1} << 20;            // KeyStamps has so many slots of 8 bytes. This is a power of two.
   bool guards_plain_sets = true;  // the setting `guard_plain_sets` (rule 46)
   // The setting `wait_for_clocks` (rule 67). If it is empty, a node waits only for the clocks of its region.
   std::optional<bool> waits_for_clocks;

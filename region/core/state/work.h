@@ -19,6 +19,7 @@
 #include "region/core/state/effects.h"
 #include "region/core/state/huge_update.h"
 #include "region/core/state/kept_replies.h"
+#include "region/core/state/key_stamps.h"
 #include "region/core/state/large_answers.h"
 #include "region/core/state/node_streams.h"
 #include "region/core/state/outgoing.h"
@@ -125,6 +126,7 @@ struct Work {
   // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.
   std::weak_ptr<const KeyBatch> large_draft;
   SessionStamps sessions;
+  KeyStamps key_stamps;
   uint32_t weak_start = 0;            // this node's latest incarnation that has acknowledged a weak write
   bool weak_writes_fill_log = false;  // Further writes could push uncommitted weak writes out of the backlog.
   uint64_t hint_bytes = 0;            // HintStore::bytes(), for the headers of frames
