@@ -17,6 +17,11 @@ that a new home gets the partition by one handover, in whatever order the replic
 The replica that matches another region's coordinator leads the list, too (rule 93). Replicas disagree on that replica
 while the news of an upgrade or of a revision spreads. Checked: that the handovers end under every such disagreement,
 and that the matching replica coordinates once all replicas agree.
+
+A slow node comes last in the list. A node is slow if most of its links have a lasting delay and another node has fewer
+such links. The two ends of a link notice a delay at different times. Checked: that slow nodes lose the partition by one
+handover and get it back by another, that a delay of all links moves nothing, and that a delay which comes and goes
+moves the partition less and less often.
 """
 import argparse
 import itertools
@@ -27,6 +32,7 @@ from typing import Iterator, Optional
 Hears = tuple[tuple[bool, ...], ...]  # hears[a][b]: what b sends reaches a
 SILENT, APART = 2, 1
 ROUNDS = 40
+LASTING_S, PROBE_S, SETTLE_S, PROBATION_S = 8, 2, 4, 30
 
 
 class Region:
@@ -41,6 +47,7 @@ class Region:
         self.catching_up: dict[int, int] = {}  # Maps each such replica to the node that reports it.
         self.home: list[frozenset[int]] = [frozenset()] * self.n  # The home's replicas, by each node's revision.
         self.matching = [0] * self.n  # The matching replica as each node knows it. Older versions prefer replica 0.
+        self.slow: set[int] = set()  # These nodes say that they are slow.
 
     def works(self, a: int, b: int) -> bool:
         return self.hears[a][b] and self.hears[b][a]
@@ -73,6 +80,8 @@ class Region:
     # --- who is to coordinate
     def place(self, me: int, node: int) -> int:
         """Returns the position of `node` in the order of preference that `me` uses."""
+        if node in self.slow and "slow nodes keep their place" not in self.off:
+            return self.n + node
         if node == self.matching[me] != 0 and "regions do not match" not in self.off:
             return -1
         return node - self.n * (node in self.home[me] and "the home is ignored" not in self.off)
@@ -214,6 +223,64 @@ def judge_matching(n: int, w: int, off: frozenset[str]) -> Optional[str]:
     return None
 
 
+class Delays:
+    """Runs a region whose first nodes have delayed links, in steps of a second."""
+
+    def __init__(self, n: int, w: int, dice: random.Random, off: frozenset[str]) -> None:
+        self.region = Region(tuple(tuple(a != b for b in range(n)) for a in range(n)), w, off)
+        self.region.take_over(0)
+        self.region.takeovers, self.now, self.dice, self.off = 0, 0, dice, off
+        self.worst_for, self.probation, self.slow_until = [0] * n, [PROBATION_S] * n, [-10 ** 6] * n
+
+    def run(self, delayed: int, seconds: int) -> None:
+        nodes = self.region.all
+        noticed = {(a, b): self.now + LASTING_S + self.dice.randint(0, PROBE_S)
+                   for a, b in itertools.permutations(nodes, 2) if min(a, b) < delayed}
+        for self.now in range(self.now + 1, self.now + seconds + 1):
+            reports = [{b for b in nodes if noticed.get((a, b), self.now + 1) <= self.now} for a in nodes]
+            for me in nodes:
+                self.judge(me, reports)
+            for me in self.dice.sample(nodes, len(nodes)):
+                self.region.turn(me)
+
+    def judge(self, me: int, reports: list[set[int]]) -> None:
+        links, slow = sum(me in reports[other] for other in reports[me]), self.region.slow
+        is_delayed = links * 2 > self.region.n - 1
+        is_worst = is_delayed and any(len(report) < links for report in reports)
+        self.worst_for[me] = self.worst_for[me] + 1 if is_worst and me not in slow else 0
+        if self.worst_for[me] > SETTLE_S * ("verdicts do not wait" not in self.off):
+            is_relapse = self.now - self.slow_until[me] < self.probation[me] * 4
+            grows = is_relapse and "probation does not grow" not in self.off
+            self.probation[me] = self.probation[me] * 2 if grows else PROBATION_S
+            slow.add(me)
+        if me in slow and is_delayed:
+            self.slow_until[me] = self.now + self.probation[me]
+        elif self.now >= self.slow_until[me]:
+            slow.discard(me)
+
+
+def judge_delays(n: int, w: int, off: frozenset[str]) -> Optional[str]:
+    dice = random.Random(n)
+    for delayed in [*range(1, n - 1), *[n] * 30]:
+        delays = Delays(n, w, dice, off)
+        delays.run(delayed, 20)
+        if delayed == n:
+            if delays.region.slow:
+                return "a delay of all links makes a node slow"
+            continue
+        if not delays.region.role[delayed]:
+            return "a slow node keeps the partition"
+        delays.run(0, 40)
+        # The partition may pass through slow nodes that have not noticed their delay yet.
+        if not delays.region.role[0] or delays.region.takeovers > delayed * 2:
+            return "the partition does not return directly"
+    delays = Delays(n, w, dice, off)
+    for _ in range(6):
+        delays.run(1, 20)
+        delays.run(0, 45)
+    return "the partition follows a flapping link" if delays.region.takeovers > 3 else None
+
+
 def states(n: int, count: int, dice: random.Random) -> Iterator[Hears]:
     """All of them where there are no more than that, or so many drawn ones."""
     pairs = [(a, b) for a in range(n) for b in range(n) if a != b]
@@ -225,7 +292,8 @@ def states(n: int, count: int, dice: random.Random) -> Iterator[Hears]:
 
 def explore(n: int, w: int, count: int, off: frozenset[str]) -> tuple[int, Optional[str]]:
     dice, runs = random.Random(n * 100 + w), 1
-    if wrong := judge_return(n, w, dice, off) or judge_new_home(n, w, off) or judge_matching(n, w, off):
+    if wrong := (judge_return(n, w, dice, off) or judge_new_home(n, w, off) or judge_matching(n, w, off) or
+                 judge_delays(n, w, off)):
         return runs, wrong
     for hears in states(n, count, dice):
         for begins in range(n):
@@ -253,7 +321,8 @@ def main() -> int:
     for n, w, rule in ((3, 2, "all that are heard are equal"), (5, 3, "who is not heard does not serve"),
                        (3, 2, "a returned node ignores reports"), (3, 2, "the home is ignored"),
                        (3, 2, "heirs may have another revision"), (3, 2, "regions do not match"),
-                       (3, 2, "heirs may be uninformed")):
+                       (3, 2, "heirs may be uninformed"), (3, 2, "slow nodes keep their place"),
+                       (3, 2, "verdicts do not wait"), (3, 2, "probation does not grow")):
         runs, wrong = explore(n, w, count, frozenset([rule]))
         print("%-34s %8d runs  %s" % (rule, runs, wrong or "MISSED"))
         bad += wrong is None
