@@ -13,7 +13,7 @@ from resp_client import Client
 def await_newest_format(cluster: Cluster) -> None:
     def has_format(node: str) -> bool:
         with open(cluster.node_dir(node) + "/identity") as identity:
-            return any(line.startswith("format ") and int(line.split()[1]) >= 16 for line in identity)
+            return any(line.startswith("format ") and int(line.split()[1]) >= 17 for line in identity)
 
     wait_until("all nodes have agreed on their format", lambda: all(map(has_format, cluster.names())))
 

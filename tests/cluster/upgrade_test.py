@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Loaded clusters of the releases 0.3.0 to 0.6.0 are upgraded node by node, and no acknowledged write is lost (G14).
+"""Loaded clusters of the releases 0.3.0 to 0.7.0 are upgraded node by node, and no acknowledged write is lost (G14).
 
 A release is built from the project's history, which takes minutes, and is kept in the folder ATOLL_RELEASE_DIR.
-ATOLL_RELEASE (0.3.0) and ATOLL_RELEASE_0_4 to ATOLL_RELEASE_0_6 name the `atoll` of a build that exists already."""
+ATOLL_RELEASE (0.3.0) and ATOLL_RELEASE_0_4 to ATOLL_RELEASE_0_7 name the `atoll` of a build that exists already."""
 
 import os
 import random
@@ -20,6 +20,7 @@ from string_races import await_cleanup, await_newest_format, await_second_region
 from upgrade_programs import Counting, Expiring, Program, Queueing, Ranking, Streaming, Transferring, await_progress
 
 RELEASE, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6 = "4c28141", "6e10b7d8", "223cec8c", "ed3acfc3"
+RELEASE_0_7 = "169c5052"
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 COUNT_IN_SCRIPT = "return redis.call('hincrby', KEYS[1], 'n', 1)"
 STORED = [(("SET", "string", "value", "EX", 100_000), ("GET", "string"), b"value"),
@@ -295,6 +296,20 @@ class From06(Upgrade, ClusterTest):
 class StretchedFrom06(From06):
     layout = {"sites": "eu,us,ap", "nodes": [2, 2, 1]}
     order = ("us-1", "eu-1", "ap-1", "us-2", "eu-2")
+
+
+class From07(From06):
+    format = 16
+
+    def release(self) -> str:
+        return os.environ.get("ATOLL_RELEASE_0_7") or build_release(RELEASE_0_7)
+
+    def check_refused(self, process: subprocess.Popen) -> None:
+        self.assertIn("version 0.7.0 reads formats up to 16: install version", process.communicate(timeout=60)[1])
+
+
+class StretchedFrom07(From07):
+    layout, order = StretchedFrom06.layout, StretchedFrom06.order
 
 
 class StringsFrom06(ClusterTest):
