@@ -3,10 +3,11 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <signal.h>
-#include <sys/eventfd.h>
+#include <sys/timerfd.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstring>
 #include <deque>
 #include <mutex>
@@ -21,6 +22,8 @@ namespace atolldb::topology {
 namespace {
 
 constexpr size_t kThreadsMax = 8;  // Slow lookups block at most this many threads.
+constexpr std::chrono::seconds kLookupPatience{1};
+using Clock = std::chrono::steady_clock;
 
 Result<sockaddr_storage> ask_system(const Address& named, int flags) {
   const std::string host = named.host.starts_with('[') && named.host.ends_with(']')
@@ -71,22 +74,33 @@ std::string endpoint_of(const sockaddr_storage& address) {
   return std::string("tcp://") + (ipv6 ? "[" : "") + host + (ipv6 ? "]:" : ":") + port;
 }
 
+struct Resolver::Request {
+  uint64_t of = 0;
+  Address named;
+  std::optional<sockaddr_storage> last_working;
+  Clock::time_point due = Clock::time_point::max();  // when take() is to return the request
+  std::optional<Result<sockaddr_storage>> answer = {};
+};
+
 struct Resolver::Shared {
-  explicit Shared(Lookup&& lookup) : look_up(std::move(lookup)), fd(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-    ensure(fd >= 0, "the system has a descriptor for an event");
+  explicit Shared(Lookup&& lookup)
+      : look_up(std::move(lookup)), fd(timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)) {
+    ensure(fd >= 0, "the system has a descriptor for a timer");
   }
   ~Shared() { close(fd); }
   void run();
-  void tell(FoundAddress&& one) {
-    found.push_back(std::move(one));
-    eventfd_write(fd, 1);
-  }
+  // These two require the mutex.
+  void tell(const Address& named, const Result<sockaddr_storage>& answer);
+  void set_timer() const;
 
   const Lookup look_up;
   const int fd;
   std::mutex mutex;  // guards what follows
-  std::deque<std::pair<uint64_t, Address>> wanted;
-  std::vector<FoundAddress> found;
+  std::vector<Request> requests;
+  // Requests for the same address share a lookup, so a silent name server cannot make these grow.
+  std::deque<Address> wanted;
+  std::set<std::string> unanswered;              // the addresses that are wanted, or are being looked up
+  std::map<std::string, sockaddr_storage> late;  // the answers that have come after their requests' fallback
   size_t threads = 0;
 };
 
@@ -96,17 +110,42 @@ void Resolver::Shared::run() {
   pthread_sigmask(SIG_BLOCK, &all, nullptr);
   std::unique_lock lock(mutex);
   while (!wanted.empty()) {
-    const auto [of, named] = std::move(wanted.front());
+    const Address named = std::move(wanted.front());
     wanted.pop_front();
     lock.unlock();
-    auto address = look_up(named);
+    const auto address = look_up(named);
     lock.lock();
-    tell({of, std::move(address)});
+    tell(named, address);
   }
   --threads;
 }
 
-Resolver::Resolver(Lookup look_up) : shared_(std::make_shared<Shared>(std::move(look_up))) {}
+void Resolver::Shared::tell(const Address& named, const Result<sockaddr_storage>& answer) {
+  unanswered.erase(named.text());
+  bool is_awaited = false;
+  for (Request& request : requests) {
+    if (request.answer || request.named.host != named.host || request.named.port != named.port) continue;
+    request.answer = answer;
+    request.due = {};
+    is_awaited = true;
+  }
+  if (answer && !is_awaited) late[named.text()] = *answer;
+  set_timer();
+}
+
+// Setting the timer also clears its earlier expiry.
+void Resolver::Shared::set_timer() const {
+  itimerspec timer{};
+  const auto first = std::ranges::min_element(requests, {}, &Request::due);
+  if (first != requests.end() && first->due != Clock::time_point::max()) {
+    const int64_t ns = std::max<int64_t>(1, std::chrono::nanoseconds(first->due - Clock::now()).count());
+    timer.it_value = {ns / 1'000'000'000, ns % 1'000'000'000};
+  }
+  timerfd_settime(fd, 0, &timer, nullptr);
+}
+
+Resolver::Resolver(Lookup look_up, WorkingAddresses* working)
+    : working_(working), shared_(std::make_shared<Shared>(std::move(look_up))) {}
 
 Resolver::~Resolver() {
   const std::lock_guard lock(shared_->mutex);
@@ -116,9 +155,23 @@ Resolver::~Resolver() {
 int Resolver::fd() const { return shared_->fd; }
 
 std::optional<sockaddr_storage> Resolver::find(uint64_t of, const Address& named) {
+  taken_.erase(of);
   if (const auto number = ask_system(named, AI_NUMERICHOST)) return *number;
+  Request request{of, named, std::nullopt};
+  if (const auto number = working_ != nullptr ? working_->find(named.host) : std::nullopt)
+    if (const auto address = ask_system({*number, named.port}, AI_NUMERICHOST)) {
+      request.last_working = *address;
+      request.due = Clock::now() + kLookupPatience;
+    }
   const std::lock_guard lock(shared_->mutex);
-  shared_->wanted.emplace_back(of, named);
+  shared_->requests.push_back(std::move(request));
+  shared_->set_timer();
+  if (const auto late = shared_->late.extract(named.text())) {
+    shared_->tell(named, late.mapped());
+    return std::nullopt;
+  }
+  if (!shared_->unanswered.insert(named.text()).second) return std::nullopt;
+  shared_->wanted.push_back(named);
   if (shared_->threads == kThreadsMax) return std::nullopt;
   try {
     std::thread([shared = shared_] { shared->run(); }).detach();
@@ -126,16 +179,45 @@ std::optional<sockaddr_storage> Resolver::find(uint64_t of, const Address& named
   } catch (const std::system_error& error) {
     if (shared_->threads > 0) return std::nullopt;  // A running thread will do the lookup.
     shared_->wanted.clear();
-    shared_->tell({of, {Errc::io, std::string("no thread to resolve names: ") + error.what()}});
+    shared_->tell(named, {Errc::io, std::string("no thread to resolve names: ") + error.what()});
   }
   return std::nullopt;
 }
 
 std::vector<FoundAddress> Resolver::take() {
-  eventfd_t ignored = 0;
-  eventfd_read(shared_->fd, &ignored);
   const std::lock_guard lock(shared_->mutex);
-  return std::exchange(shared_->found, {});
+  std::vector<FoundAddress> found;
+  if (shared_->requests.empty()) return found;
+  const Clock::time_point now = Clock::now();
+  for (Request& request : std::exchange(shared_->requests, {})) {
+    if (request.due <= now)
+      found.push_back(finish(std::move(request)));
+    else
+      shared_->requests.push_back(std::move(request));
+  }
+  shared_->set_timer();
+  return found;
+}
+
+FoundAddress Resolver::finish(Request&& request) {
+  const std::string& host = request.named.host;
+  FoundAddress found{
+      request.of,
+      std::move(request.answer)
+          .value_or(Result<sockaddr_storage>(
+              Errc::io,
+              "host \"" + host + "\" cannot be resolved: no name server has answered within a second"))};
+  if (!found.address && request.last_working) {
+    found.fault = found.address.error().message;
+    std::ranges::replace(found.fault, '"', '\'');  // The fault becomes a quoted field of a log line.
+    found.address = *request.last_working;
+  }
+  if (found.address && working_ != nullptr) taken_[request.of] = {host, host_of(*found.address)};
+  return found;
+}
+
+void Resolver::note_working(uint64_t of) {
+  if (const auto taken = taken_.extract(of)) working_->note(taken.mapped().first, taken.mapped().second);
 }
 
 std::string find_stray_loopback(const Topology& topology, const Node& self, const Resolver::Lookup& look_up) {

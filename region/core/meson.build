@@ -32,6 +32,7 @@ region_core_with_canaries = files(
   'coordinator/coordinator_requests.cc',
   'coordinator/fitness.cc',
   'coordinator/incoming_updates.cc',
+  'coordinator/slow_watch.cc',
   'expiry_surveys.cc',
   'fence_removals.cc',
   'healing/absences.cc',

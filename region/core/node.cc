@@ -71,7 +71,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       hot_(state_, state_.work, partitions_, seed),
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
-      clocks_(std::make_unique<ClockProbes>(state_, state_.work, state_.peers.time())),
+      clocks_(std::make_unique<ClockProbes>(state_, state_.work, state_.peers)),
       inbox_(state_, state_.work,
              {reports_, partitions_, coordinators_, moves_, exchanges_, hints_, folding_, memory_, router_,
               versions_, fitness_, upkeep_, lookups_, waiters_, slots_, hot_, steward_, *clocks_,
@@ -112,14 +112,19 @@ void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
   const size_t before = out.size();
   state_.work.out.take_frames(signs_.header(), out);
   for (size_t i = before; i < out.size(); ++i)
-    if (Peer* peer = state_.peers.find(out[i].first)) peer->said = state_.now.monotonic;
+    if (Peer* peer = state_.peers.find(out[i].first)) {
+      peer->said = state_.now.monotonic;
+      peer->round_trips.note_frame(state_.now.monotonic, out[i].second.size());
+    }
 }
 
 std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, BytesView frame, size_t* done) {
   state_.now = now;
   const BytesView whole = frame;
   const size_t begin = done != nullptr ? std::exchange(*done, whole.size()) : 0;
-  if (state_.peers.find(from) == nullptr) return {};
+  Peer* const sender = state_.peers.find(from);
+  if (sender == nullptr) return {};
+  if (begin == 0) sender->round_trips.note_frame(now.monotonic, whole.size());
   const auto header = decode_header(frame);
   if (!header) {
     state_.note(LogLevel::warn, "a peer's frame was refused peer=" + state_.name_of(from) + " why=\"" +

@@ -258,6 +258,15 @@ void add_failure_detector(Families& families, const json& status) {
   const json peers = status.value("peers", json::object());
   for (const auto& [name, peer] : peers.items())
     if (number(peer, "same_region") > 0) Families::set(phi, {{"peer", name}}, number(peer, "phi"));
+  MetricFamily& round_trips = families.add(MetricType::Gauge, "atoll_peer_round_trip_seconds",
+                                           "Latest round trip to a node of this region that is up.");
+  for (const auto& [name, peer] : peers.items())
+    if (peer.contains("round_trip_ms"))
+      Families::set(round_trips, {{"peer", name}}, number(peer, "round_trip_ms") / 1000);
+  families.gauge(
+      "atoll_slow_node",
+      "1 while this node leaves its partitions to other nodes, because its links have a lasting delay.",
+      number(status, "slow"));
   MetricFamily& suspected = families.add(MetricType::Gauge, "atoll_peer_suspected_seconds",
                                          "Time for which this node has taken the other node for down.");
   for (const json& one : status.value("suspicions", json::array()))

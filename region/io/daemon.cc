@@ -56,7 +56,7 @@ Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Dae
   if (auto refusal = start_engine(options, log, daemon)) return refusal;
   publish_topology(options.data_directory, daemon.kept.revision);
   refresh_own_file(options, log, daemon);
-  warn_of_loopback(daemon.settings.listen, daemon.topology, *daemon.self, log);
+  warn_of_loopback(daemon.settings.listen, daemon.topology, *daemon.self, daemon.addresses->addresses(), log);
   log.write(LogLevel::info, "ready" + where(daemon) + " peer=" + daemon.self->peer.endpoint() + " client=" +
                                 daemon.self->client.endpoint() + " ring=" + daemon.self->ring.endpoint() +
                                 " resp=" + daemon.self->resp.text() + " http=" + daemon.self->http.text() +

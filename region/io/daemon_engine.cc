@@ -94,7 +94,13 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.refuse_older = [&](uint32_t form) {
     return storage::raise_directory_format(options.data_directory, form);
   };
-  if (daemon.tls) config.host.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
+  if (daemon.tls) {
+    config.host.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
+    config.host.has_invalid_certificate = [&tls = *daemon.tls] { return !tls.is_valid(); };
+    config.host.has_expired_certificate = [&tls = *daemon.tls, &access = *daemon.access] {
+      return tls.has_expired() && !access.latest()->takes_far_plain();
+    };
+  }
   config.lookups = daemon.interpreter->lookups();
   config.host.cross_slot_clients = [&daemon] { return daemon.resp->cross_slot_clients(); };
   config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };

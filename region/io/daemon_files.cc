@@ -83,7 +83,8 @@ Refusal read_token_key(const DaemonOptions& options, EventLog& log, Daemon& daem
 Refusal read_certificate_files(EventLog& log, Daemon& daemon) {
   const Settings::Tls& tls = daemon.settings.tls;
   if (tls.certificate.empty()) return std::nullopt;
-  auto files = TlsFiles::open(tls.certificate, tls.key, tls.oldest, daemon.self->name, log);
+  auto files =
+      TlsFiles::open(tls.certificate, tls.key, tls.oldest, {daemon.self->name, daemon.self->resp.host}, log);
   if (!files) return {{ExitCode::usage, files.error().message}};
   daemon.tls = std::move(*files);
   return std::nullopt;

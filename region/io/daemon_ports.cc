@@ -110,7 +110,10 @@ DoorLimits limit_doors(EventLog& log, const Daemon& daemon) {
 }  // namespace
 
 Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log, Daemon& daemon) {
-  const auto own = await_own_address(daemon.settings.listen, *daemon.self,
+  daemon.addresses =
+      std::make_unique<StoredAddresses>(options.data_directory, daemon.topology, daemon.self->name, log);
+  topology::WorkingAddresses& working = daemon.addresses->addresses();
+  const auto own = await_own_address(daemon.settings.listen, *daemon.self, working,
                                      Duration::seconds(options.address_wait_s), signals, log);
   if (!own) return {{ExitCode::address, own.error().message}};
   if (!*own) return {{ExitCode::stopped, "the node was told to stop while it waited for its address"}};
@@ -118,10 +121,10 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   DoorLimits limits = limit_doors(log, daemon);
   if (const auto idle_s = daemon.settings.http.idle_s)
     limits.http.idle_max = Duration::seconds(static_cast<int64_t>(*idle_s));
-  auto transport =
-      wan::Transport::open({daemon.self->number, daemon.secret_key,
-                            listen_addresses(listen.peer, daemon.self->peer), daemon.settings.compresses},
-                           daemon.topology, daemon.context.get(), log);
+  auto transport = wan::Transport::open(
+      {daemon.self->number, daemon.secret_key, listen_addresses(listen.peer, daemon.self->peer),
+       daemon.settings.compresses, &working},
+      daemon.topology, daemon.context.get(), log);
   if (!transport) {
     const bool address = transport.error().code == Errc::io;
     return {{address ? ExitCode::address : ExitCode::usage, transport.error().message}};
@@ -150,7 +153,7 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   if (const Status opened = daemon.access->latest()->is_open() ? ok() : daemon.open_keyed_port(); !opened)
     return {{ExitCode::address, opened.error().message}};
   auto ring = RingLinks::open(daemon.topology, *daemon.self, daemon.secret_key, log,
-                              listen_addresses(listen.ring, daemon.self->ring));
+                              listen_addresses(listen.ring, daemon.self->ring), &working);
   if (!ring)
     return {{ring.error().code == Errc::io ? ExitCode::address : ExitCode::usage, ring.error().message}};
   daemon.ring = std::move(*ring);

@@ -13,6 +13,7 @@
 #include "region/io/config/kept_topology.h"
 #include "region/io/config/settings.h"
 #include "region/io/config/start_file.h"
+#include "region/io/config/stored_addresses.h"
 #include "region/io/config/stored_trail.h"
 #include "region/io/config/token_key.h"
 #include "region/io/daemon.h"
@@ -64,6 +65,7 @@ struct Daemon {
   audit::Trail* trail = nullptr;  // of `stored_trail`
   Context context;
   std::unique_ptr<FileInquiry> inquiry;
+  std::unique_ptr<StoredAddresses> addresses;
   std::unique_ptr<wan::Transport> transport;
   std::unique_ptr<ClientKeys> client_keys;
   std::unique_ptr<ClientServer> clients, keyed_clients;

@@ -397,6 +397,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"admits_everybody", state.host.admits_everybody},
       {"access_fault", state.host.access_fault.empty() ? json() : json(state.host.access_fault)},
       {"certificate_fault", certificate_fault.empty() ? json() : json(certificate_fault)},
+      {"certificate_invalid", state.host.has_invalid_certificate()},
       {"protections", region::names_of_protections(protection.declared().has)},
       {"protections_waived", region::names_of_protections(protection.declared().memory.waived)},
       {"why_refusing", users.why_refusing()},
@@ -529,6 +530,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
     status["cut_sites"] = cuts.sites();
   }
   add_suspicions(state, status);
+  add_delays(node, status);
   users.add_to_status(status);
   databases.add_to_status(status);
   races.add_to_status(state.now.monotonic, status);

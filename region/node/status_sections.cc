@@ -41,6 +41,19 @@ void add_suspicions(const region::NodeState& state, nlohmann::json& status) {
   status["paused_ms"] = state.peers.paused().as_millis();
 }
 
+void add_delays(const region::Node& node, nlohmann::json& status) {
+  const region::NodeState& state = node.state();
+  const region::SlowWatch& watch = node.fitness().slow_watch();
+  for (const auto& [number, peer] : state.peers.all())
+    if (peer.local && peer.up)
+      status["peers"][state.name_of(number)]["round_trip_ms"] = peer.round_trips.latest().as_millis();
+  nlohmann::json& links = status["slow_links"] = nlohmann::json::object();
+  for (const NodeNumber peer : watch.slow_links())
+    links[state.name_of(peer)] = state.peers.find(peer)->round_trips.latest().as_millis();
+  status["slow"] = watch.is_slow(state.self);
+  status["slow_for_ms"] = std::max<int64_t>(0, watch.probation_left().as_millis());
+}
+
 nlohmann::json folding_json(const region::Node& node) {
   const region::NodeState& state = node.state();
   size_t entries = 0, entries_max = 0;

@@ -11,6 +11,8 @@ namespace atolldb::node {
 // Adds the list `suspicions` and the failure detector's counters to a status, and phi to each entry of its
 // `peers` (docs/operations/monitoring.md).
 void add_suspicions(const region::NodeState& state, nlohmann::json& status);
+// Adds the round trips within the region, and whether they make this node slow (rule 20).
+void add_delays(const region::Node& node, nlohmann::json& status);
 // Reports the size of the version vectors, and what keeps their obsolete entries from being folded.
 nlohmann::json folding_json(const region::Node& node);
 // These three report the nodes that are out of the ring or held, and the state of automatic re-replication.

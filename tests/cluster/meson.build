@@ -74,7 +74,8 @@ test('cluster region kill, 50 rounds', python,
 
 # These tests first build their releases from the project's history.
 foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04', '0.5.0': 'From05', '0.6.0': 'From06',
-                         '0.6.0, stretched': 'StretchedFrom06', '0.6.0, strings': 'StringsFrom06'}
+                         '0.6.0, stretched': 'StretchedFrom06', '0.6.0, strings': 'StringsFrom06',
+                         '0.7.0': 'From07', '0.7.0, stretched': 'StretchedFrom07'}
   test('cluster upgrade from ' + release, python,
     args: [files('upgrade_test.py'), name],
     env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
@@ -87,6 +88,12 @@ endforeach
 test('cluster upgrade from files to commands', python, args: [files('upgrade_commands_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+name_files = shared_module('name_files', 'name_files.cc', override_options: ['b_sanitize=none'])
+test('cluster half-broken nodes', python, args: [files('half_broken_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'NAME_FILES': name_files.full_path(), 'ASAN_OPTIONS': 'verify_asan_link_order=0'},
+  depends: [atoll_exe, atolld_exe, name_files], suite: 'cluster', timeout: 600)
+test('cluster half-broken nodes, with recovery', python, args: [files('half_broken_test.py'), 'SlowNode'],
+  env: full_size_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
 test('cluster slow links', python, args: [files('slow_links_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 600)
 test('cluster causes of all alerts', python, args: [files('alert_causes_test.py')], env: cluster_environment,

@@ -64,7 +64,7 @@ struct NodeParts {
                           [this](const topology::Revision& next) { return moves.adopt(next); }};
   region::ClusterReports reports{node, node.work};
   region::Folding folding{node, node.work, held, hints.store()};
-  region::ClockProbes clocks{node, node.work, node.peers.time()};
+  region::ClockProbes clocks{node, node.work, node.peers};
   region::Inbox inbox{node,
                       node.work,
                       {reports, held, coordinators, moves, exchanges, hints, folding, memory, router,

@@ -94,8 +94,8 @@ TEST_CASE("renewal: a pair is used once its whole chain is valid, and the fault 
   const WatchedFolder folder;
   wan::CapturingLog log;
   folder.install(valid_between(-60, 90 * kOneDayS), valid_between(-60, 30 * kOneDayS).certificate);
-  const auto opened =
-      TlsFiles::open(folder.path("tls.pem"), folder.path("tls.key"), TlsVersion::v1_3, "eu-1", log);
+  const auto opened = TlsFiles::open(folder.path("tls.pem"), folder.path("tls.key"), TlsVersion::v1_3,
+                                     {"eu-1", "127.0.0.1"}, log);
   REQUIRE(opened);
   const TlsFiles& files = **opened;
   const auto reports = [&](const char* words) { return files.fault().find(words) != std::string::npos; };
@@ -108,10 +108,22 @@ TEST_CASE("renewal: a pair is used once its whole chain is valid, and the fault 
   folder.install({with_month_13(next.certificate), next.key});
   CHECK(soon([&] { return reports("malformed date"); }));
   CHECK(days_left(files) == 30);
+  CHECK((files.is_valid() && !files.has_expired()));
 
   folder.install(valid_between(4, 7 * kOneDayS));  // It is not valid yet, and expires before the one in use.
   CHECK(soon([&] { return days_left(files) == 7; }));
   CHECK(files.fault().empty());
+}
+
+TEST_CASE("renewal: the names of two certificates are compared as clients match them", "[region]") {
+  const auto chain = parse_chain({"", valid_between(-60, kOneDayS).certificate});
+  CHECK_THAT(names_of(chain->certificates.front().get()),
+             Catch::UnorderedEquals(std::vector<std::string>{"localhost", "127.0.0.1", "::1"}));
+  CHECK(share_a_name({"a.test", "EU-1.shop.test"}, {"eu-1.shop.test", "b.test"}));
+  CHECK(share_a_name({"*.shop.test"}, {"eu-1.shop.test"}));
+  CHECK(share_a_name({"eu-1.shop.test"}, {"*.shop.test"}));
+  CHECK_FALSE(share_a_name({"*.shop.test"}, {"shop.test", "a.eu-1.shop.test", "*.bank.test"}));
+  CHECK_FALSE(share_a_name({}, {"shop.test"}));
 }
 
 TEST_CASE("renewal: PEM files as people save them work, or the message names the cause", "[region]") {

@@ -4,6 +4,7 @@
 
 #include "tests/sim/checked_write_runs.h"
 #include "tests/sim/copy_runs.h"
+#include "tests/sim/delay_runs.h"
 #include "tests/sim/health_runs.h"
 #include "tests/sim/receipt_runs.h"
 #include "tests/sim/return_runs.h"
@@ -326,6 +327,9 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: far behind", node_returns_far_behind},
       {"failover: client of returned node", returned_node_has_clients},
       {"failover: during return", coordinator_fails_during_return},
+      {"failover: slow node", slow_nodes_hand_over},
+      {"failover: slow node, flapping", delay_comes_and_goes},
+      {"failover: other delays", other_delays_move_nothing},
       {"failover: health, lost quorum", quorum_is_lost_and_returns},
       {"failover: health, backlog", region_returns_with_backlog},
       {"failover: health, paused region", paused_region_returns},

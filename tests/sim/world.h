@@ -52,6 +52,7 @@ struct WorldOptions {
   bool by_slots = false;
   uint16_t whole_databases = kUsualWholeDatabases;  // This counts only with `by_slots`.
   bool strict_disks = false;
+  std::optional<bool> are_loops_idle;  // If this is empty, each process draws whether it is idle or busy.
   bool has_cluster_ports = false;
   uint64_t feed_bytes_max = 0;  // If this is 0, the change feed is off.
   std::vector<topology::DatabaseSettings> databases = {};

@@ -40,7 +40,8 @@ struct World::Process final : EventLog {
       process.passed += process.store.inner().passed() - before;
     };
     // Events take no virtual time, so the seed decides whether a process counts as idle or as busy.
-    if (seed % 2 == 0) config.host.idle_time = [&world] { return Duration{world.now_.ns}; };
+    if (world.options_.are_loops_idle.value_or(seed % 2 == 0))
+      config.host.idle_time = [&world] { return Duration{world.now_.ns}; };
     config.host.boot_id = uint64_t{machine} << 32 | world.machines_[machine].boots;
     config.host.awaits_file = world.machines_[machine].joins;
     if (world.options_.has_cluster_ports)

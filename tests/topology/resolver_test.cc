@@ -3,8 +3,10 @@
 #include <netinet/in.h>
 #include <poll.h>
 
+#include <atomic>
 #include <catch2/catch.hpp>
 #include <future>
+#include <thread>
 
 namespace atolldb::topology {
 namespace {
@@ -62,6 +64,54 @@ TEST_CASE("resolver: no name server answers for one name, others are found and n
     CHECK(wait_for(resolver, 1)[0].of == 2);
   }
   answer.set_value();
+}
+
+TEST_CASE("resolver: a name stops resolving, its last working address is used", "[topology]") {
+  std::string answer = "127.0.0.2";
+  WorkingAddresses working;
+  Resolver resolver(
+      [&answer](const Address& named) -> Result<sockaddr_storage> {
+        if (answer.empty()) return {Errc::io, "no answer"};
+        return find_address({answer, named.port});
+      },
+      &working);
+  const auto look_up = [&] {
+    resolver.find(1, {"eu-1.test", 7001});
+    return wait_for(resolver, 1)[0];
+  };
+  CHECK(look_up().fault.empty());
+  answer.clear();
+  CHECK_FALSE(look_up().address);  // The first address has never worked.
+
+  working.note("eu-1.test", "127.0.0.3");
+  const FoundAddress found = look_up();
+  REQUIRE(found.address);
+  CHECK(endpoint_of(*found.address) == "tcp://127.0.0.3:7001");
+  CHECK_FALSE(found.fault.empty());
+}
+
+TEST_CASE("resolver: the name server is slow, the next request gets its late answer", "[topology]") {
+  // Only the first lookup ever succeeds.
+  const auto gate = std::make_shared<std::promise<void>>();
+  const auto lookups = std::make_shared<std::atomic<int>>(0);
+  WorkingAddresses working(WorkingAddresses::Numbers{{"eu-1.test", "127.0.0.2"}});
+  Resolver resolver(
+      [gate, lookups](const Address& named) -> Result<sockaddr_storage> {
+        if (++*lookups > 1) return {Errc::io, "no answer"};
+        gate->get_future().wait();
+        return find_address({"127.0.0.3", named.port});
+      },
+      &working);
+  const auto look_up = [&] {
+    resolver.find(1, {"eu-1.test", 7001});
+    return endpoint_of(*wait_for(resolver, 1)[0].address);
+  };
+  CHECK(look_up() == "tcp://127.0.0.2:7001");
+  gate->set_value();
+  std::this_thread::sleep_for(std::chrono::milliseconds(50));  // The answer usually finds no request now.
+  while (look_up() != "tcp://127.0.0.3:7001") REQUIRE(*lookups <= 1);
+  resolver.note_working(1);
+  CHECK(working.find("eu-1.test") == "127.0.0.3");
 }
 
 }  // namespace atolldb::topology

@@ -61,7 +61,7 @@ class ZmqTransport final : public Transport {
  public:
   ZmqTransport(const topology::Topology& topology, const topology::Node& self, EventLog& log, void* context,
                PeerLink::Keys&& keys, ZmqSocket router, std::unique_ptr<ZapHandler> zap, int control_fd,
-               std::vector<uint16_t> ports, bool compresses);
+               std::vector<uint16_t> ports, const TransportConfig& config);
   ~ZmqTransport() override;
 
   void adopt(Instant now, const topology::Topology& topology) override;
@@ -94,7 +94,7 @@ class ZmqTransport final : public Transport {
     Instant received;            // when that frame was taken
     LogLimit invalid_log, oversized_log;
     LogLimit rejected_log{Duration::seconds(10)};  // A lasting fault makes every attempt fail.
-    LogLimit missed_log{Duration::seconds(600)};
+    LogLimit missed_log{Duration::seconds(600)}, unresolved_log{Duration::seconds(60)};
   };
 
   bool keeps_link(const Peer& peer, const topology::Topology& topology) const;
@@ -148,12 +148,13 @@ class ZmqTransport final : public Transport {
 ZmqTransport::ZmqTransport(const topology::Topology& topology, const topology::Node& self, EventLog& log,
                            void* context, PeerLink::Keys&& keys, ZmqSocket router,
                            std::unique_ptr<ZapHandler> zap, int control_fd, std::vector<uint16_t> ports,
-                           bool compresses)
+                           const TransportConfig& config)
     : log_(log),
       who_(" region=" + topology.regions[raw(self.region)].name + " node=" + self.name),
       region_(self.region),
       context_(context),
       keys_(std::move(keys)),
+      resolver_(topology::find_address, config.working),
       zap_(std::move(zap)),
       router_(std::move(router)),
       control_fd_(control_fd),
@@ -164,7 +165,7 @@ ZmqTransport::ZmqTransport(const topology::Topology& topology, const topology::N
                                                       kTriesPerSecond))) {
   for (const auto& node : topology.nodes)
     if (node.region != self.region) peers_[node.number].node = node;
-  if (compresses) compression_.emplace(random_.next());
+  if (config.compresses) compression_.emplace(random_.next());
   watch(zap_->event_fd());
   watch(resolver_.fd());
 }
@@ -238,6 +239,10 @@ void ZmqTransport::take_addresses(Instant now) {
     Peer* peer = find(NodeNumber{static_cast<uint16_t>(found.of)});
     if (peer == nullptr) continue;  // The node has left the cluster.
     peer->finding = false;
+    if (!found.fault.empty() && peer->unresolved_log.allow(now))
+      log(LogLevel::warn, "peer name does not resolve",
+          "peer=" + peer->node.name + " last_working_address=" + topology::endpoint_of(*found.address) +
+              " reason=\"" + found.fault + "\"");
     if (found.address)
       connect(now, *peer, *found.address);
     else
@@ -260,6 +265,7 @@ void ZmqTransport::connect(Instant now, Peer& peer, const sockaddr_storage& addr
 
 void ZmqTransport::come_up(Instant now, Peer& peer) {
   peer.up = true;
+  resolver_.note_working(raw(peer.node.number));
   peer.changed = now;
   next_try_ = now;  // tick() recomputes this, because it may have been this peer's timeout.
   log(LogLevel::info, "peer link up", "peer=" + peer.node.name);
@@ -598,7 +604,7 @@ Result<std::unique_ptr<Transport>> Transport::open(const TransportConfig& config
   for (const topology::Address& address : config.listen) ports.push_back(address.port);
   std::unique_ptr<Transport> transport = std::make_unique<ZmqTransport>(
       topology, *self, log, zmq_context, PeerLink::Keys{*public_key, config.secret_key}, std::move(*router),
-      std::move(*zap), control, std::move(ports), config.compresses);
+      std::move(*zap), control, std::move(ports), config);
   return transport;
 }
 

@@ -24,6 +24,7 @@
 #include "crdt/base/result.h"
 #include "crdt/base/time.h"
 #include "topology/topology.h"
+#include "topology/working_addresses.h"
 #include "wan/io/frame.h"
 #include "wan/io/send_backlog.h"
 
@@ -35,9 +36,10 @@ inline constexpr size_t kPeerFrameBytesMax = 136u << 20;
 
 struct TransportConfig {
   NodeNumber self{};
-  std::string secret_key;                 // CURVE, Z85
-  std::vector<topology::Address> listen;  // empty: the topology's peer address
-  bool compresses = false;                // It does so only with peers that do, too.
+  std::string secret_key;                         // CURVE, Z85
+  std::vector<topology::Address> listen;          // empty: the topology's peer address
+  bool compresses = false;                        // It does so only with peers that do, too.
+  topology::WorkingAddresses* working = nullptr;  // If this is set, it outlives the transport.
 };
 
 struct TransportStats {

@@ -74,6 +74,7 @@ void ClockProbes::ask_if_due(const Peer& peer, Probe& probe) {
 
 void ClockProbes::ask(NodeNumber peer, Probe& probe) {
   probe.asked_at = node_.now.monotonic;
+  peers_.find(peer)->round_trips.note_question(node_.now.monotonic, node_.host.idle_time());
   work_.out.send(peer, AskClock{node_.own.random, static_cast<uint64_t>(node_.now.monotonic.ns),
                                 std::exchange(probe.has_news, false)});
 }
@@ -88,7 +89,18 @@ void ClockProbes::on_asked(NodeNumber from, const AskClock& question) {
   ask(from, probe);
 }
 
+void ClockProbes::note_round_trip(Peer& peer, const AskClock& question) {
+  if (!peer.local || !peer.up || question.process != node_.own.random) return;
+  const Instant now = node_.now.monotonic;
+  peer.round_trips.note_answer(now, {.asked = Instant{static_cast<int64_t>(question.asked_ns)},
+                                     .idle = node_.host.idle_time(),
+                                     .distance = peers_.distance(),
+                                     .has_backlog = peer.delay.round_trip(now) > Duration{},
+                                     .is_receiving = peer.delay.is_receiving(now)});
+}
+
 void ClockProbes::on_answer(NodeNumber from, const ClockAnswer& answer) {
+  note_round_trip(*peers_.find(from), answer.question);
   Probe& probe = probes_[from];
   const Instant now = node_.now.monotonic;
   const Instant asked =

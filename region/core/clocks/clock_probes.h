@@ -1,6 +1,7 @@
 #pragma once
 // Reads the clocks of the peers by round trips, as NTP does, and passes them to the node's TimeKeeper (rule
-// 67). A queue on the way widens the bounds of a reading, and never shifts them.
+// 67). A queue on the way widens the bounds of a reading, and never shifts them. The round trips also
+// show which links of the region are slow (RoundTrips).
 
 #include <map>
 
@@ -11,8 +12,8 @@ namespace atolldb::region {
 
 class ClockProbes {
  public:
-  ClockProbes(const NodeState& node, Work& work, AgreedTime& time)
-      : node_(node), work_(work), time_(time), keeper_(time) {}
+  ClockProbes(const NodeState& node, Work& work, Peers& peers)
+      : node_(node), work_(work), peers_(peers), time_(peers.time()), keeper_(time_) {}
 
   // Decides the node's time again, and asks the peers whose readings are due.
   void refresh(bool is_joining);
@@ -36,9 +37,11 @@ class ClockProbes {
   void report_to_older_peers(const ClockAnswer& own);
   void ask_if_due(const Peer& peer, Probe& probe);
   void ask(NodeNumber peer, Probe& probe);
+  void note_round_trip(Peer& peer, const AskClock& question);
 
   const NodeState& node_;
   Work& work_;
+  Peers& peers_;
   AgreedTime& time_;
   TimeKeeper keeper_;
   std::map<NodeNumber, Probe> probes_;

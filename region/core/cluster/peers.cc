@@ -196,6 +196,7 @@ std::vector<NodeNumber> Peers::expire(Now now) {
     if (peer.silent || peer.deaf) {
       peer.up = false;
       peer.down_since = now.monotonic;
+      peer.round_trips = {};
       ++suspicions_;
       down.push_back(node);
     } else if (peer.local) {

@@ -13,6 +13,7 @@
 #include "region/core/cluster/agreed_time.h"
 #include "region/core/cluster/large_updates.h"
 #include "region/core/cluster/link_delay.h"
+#include "region/core/cluster/round_trips.h"
 #include "region/core/cluster/suspicion.h"
 #include "region/core/formats/message.h"
 #include "topology/topology.h"
@@ -65,6 +66,7 @@ struct Peer {
   // While the peer catches up, it lags in this many of the partitions that this node coordinates (rule 20).
   uint32_t lagging_partitions = 0;
   LinkDelay delay;
+  RoundTrips round_trips;  // These are measured only within the region, and while the peer is up.
   Suspicion suspicion;
 
   bool is_catching_up() const { return lagging_partitions > 0; }

@@ -542,7 +542,10 @@ void Coordinator::tick_followers() {
 // -- Handover
 
 void Coordinator::hand_over(NodeNumber to) {
-  if (!term_.active || !handover_.stand(term_.now())) return;
+  const Peer* heir = term_.node.peers.find(to);
+  const bool is_delayed = heir != nullptr && heir->round_trips.is_slow();
+  if (!term_.active || !handover_.stand(term_.now(), is_delayed ? heir->round_trips.latest() : Duration{}))
+    return;
   // A full node may be unable to apply its pending writes, and the requests behind them would never drain.
   if (is_drained() || (term_.node.full && !term_.partition.conditional.pending().empty())) give_up(to);
 }

@@ -162,9 +162,12 @@ bool Coordinators::tick(Partition& partition) {
     const bool busy = coordinator.tick();
     const SyncDelegation& delegation = coordinator.delegation();
     const auto to = delegation.is_running() ? delegation.heir() : heir(partition);
+    // The heir of a slow node is always behind by the updates in flight, however many those are.
+    const bool is_slow = fitness_.slow_watch().is_slow(node_.self);
     if (to && !coordinator.active() && (node_.full || coordinator.is_late()))
       coordinator.give_up(*to);
-    else if (to && (coordinator.handing_over() || coordinator.nearly_has_all(*to)))
+    else if (to && (coordinator.handing_over() || coordinator.nearly_has_all(*to) ||
+                    (is_slow && !fitness_.is_catching_up(*to))))
       coordinator.hand_over(*to);
     else if (move_on(partition, coordinator))
       return true;

@@ -41,7 +41,7 @@ bool Fitness::note_report(NodeNumber from, const Hearing& report) {
   const bool news = std::exchange(reports_[from], said) != said;
   if (news) reports_changed_ = node_.now.monotonic;
   peer->deaf = is_settled() && said_of(node_.self, report) == Trouble::silent;
-  return news;
+  return slow_.note_report(from, report.delays) || news;
 }
 
 void Fitness::note_return(NodeNumber peer, bool same) {
@@ -88,6 +88,7 @@ Hearing Fitness::report() const {
     if (const auto trouble = this->trouble(peer)) out.troubles.emplace_back(node, *trouble);
     if (peer.is_catching_up()) out.catching_up.push_back(node);
   }
+  out.delays = slow_.report();
   return out;
 }
 
@@ -112,6 +113,7 @@ bool Fitness::is_doubted(NodeNumber node) const {
 void Fitness::refresh() {
   if (!began_) began_ = node_.now.monotonic;
   all_well_ = is_well();
+  slow_.refresh();
   peers_.expect_large_update(node_.now, node_.work.large_updates.rows(node_.now.monotonic));
 }
 
@@ -200,9 +202,12 @@ Fitness::Preference Fitness::by_preference(const Members& members, NodeNumber ma
     return node != nullptr && node->zone == home && members.rings().front().has(replica);
   };
   Preference order;
-  size_t moved = 0;
-  for (const NodeNumber replica : members.all())
-    order.insert(moves_up(replica) ? order.begin() + moved++ : order.end(), replica);
+  for (const bool is_slow : {false, true}) {
+    size_t moved = order.size();
+    for (const NodeNumber replica : members.all())
+      if (slow_.is_slow(replica) == is_slow)
+        order.insert(moves_up(replica) ? order.begin() + moved++ : order.end(), replica);
+  }
   return order;
 }
 

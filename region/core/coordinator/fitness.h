@@ -3,8 +3,8 @@
 // that sends heartbeats may hear nobody, or be heard by some and not by others. So the nodes of a region tell
 // each other whom they cannot work with, and a partition belongs to the replica that most others can work
 // with; among equals, to the first of its preference list, in which the replicas of the home zone come first
-// (rule 71), or else the matching replica (rule 93). A coordinator that enough others can work with is left
-// alone.
+// (rule 71), or else the matching replica (rule 93), and slow nodes come last. A coordinator that enough
+// others can work with is left alone.
 //
 // Owned by Node. Nothing here bears on safety: a wrong judgement costs a takeover.
 
@@ -13,6 +13,7 @@
 
 #include "crdt/base/small_vector.h"
 #include "region/core/cluster/members.h"
+#include "region/core/coordinator/slow_watch.h"
 #include "region/core/formats/message.h"
 #include "region/core/state/node_state.h"
 
@@ -26,7 +27,7 @@ class Fitness {
   // nobody; where it does so soon after that, for twice as long.
   static constexpr Duration kShaky = Duration::seconds(30), kShakyMax = Duration::seconds(1920);
 
-  Fitness(const NodeState& node, Peers& peers) : node_(node), peers_(peers) {}
+  Fitness(const NodeState& node, Peers& peers) : node_(node), peers_(peers), slow_(node) {}
 
   // -- what is known of the region's nodes
   // True: it says something new.
@@ -35,6 +36,7 @@ class Fitness {
   void note_return(NodeNumber peer, bool same);
   // Returns whether the node, which may be this node, is catching up by any current report.
   bool is_catching_up(NodeNumber node) const;
+  const SlowWatch& slow_watch() const { return slow_; }
   // The report for the other nodes, and its form for one of them: padded if that node has been silent of
   // late, or if another one does not work well with one of the two. Heartbeats would pass where values do
   // not, and nothing else might be sent there until somebody coordinates.
@@ -76,6 +78,7 @@ class Fitness {
 
   const NodeState& node_;
   Peers& peers_;
+  SlowWatch slow_;
   std::map<NodeNumber, Hearing> reports_;  // of nodes that make them: earlier versions do not
   struct Record {
     Duration shaky_for;

@@ -334,16 +334,24 @@ enum class Trouble : uint8_t {
   apart = 1,   // The other node says that it does not hear the sender.
   silent = 2,  // Nothing arrives from the other node.
 };
+struct Delays {                   // Describes the lasting delays on the sender's links (rule 20).
+  std::vector<NodeNumber> peers;  // The round trips to these nodes are long.
+  bool is_slow = false;           // The sender comes last in every preference list.
+  friend bool operator==(const Delays&, const Delays&) = default;
+};
 struct Hearing {  // Names the nodes that the sender has trouble with. All other links work (rule 20).
   std::vector<std::pair<NodeNumber, Trouble>> troubles;
   BytesView padding = {};  // The padding tests whether large frames reach a shaky node, too.
   // These nodes have returned, and still lack old updates of partitions that the sender coordinates.
   std::vector<NodeNumber> catching_up = {};
+  Delays delays = {};
   friend bool operator==(const Hearing&, const Hearing&) = default;
   void fields(auto& io) {
+    const bool with_delays = delays != Delays{}, with_catching_up = !catching_up.empty() || with_delays;
     io(troubles);
-    io.behind(!padding.empty() || !catching_up.empty(), padding);
-    io.behind(!catching_up.empty(), catching_up);
+    io.behind(!padding.empty() || with_catching_up, padding);
+    io.behind(with_catching_up, catching_up);
+    io.behind(with_delays, delays.peers, delays.is_slow);
   }
 };
 struct Forward {

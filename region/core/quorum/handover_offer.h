@@ -14,10 +14,11 @@ class HandoverOffer {
   explicit HandoverOffer(Duration distance = {}) : within_(kWithin + distance * 4) {}
 
   // Begins or continues the offer. Returns false if the offer has timed out, and during the pause after that.
-  bool stand(Instant now) {
+  // `delay` is the round trip of a slow link to the heir.
+  bool stand(Instant now, Duration delay = {}) {
     if (now < not_before_) return false;
     if (!std::exchange(stands_, true)) since_ = now;
-    if (now - since_ <= within_) return true;
+    if (now - since_ <= within_ + delay * 4) return true;
     stands_ = false;
     not_before_ = now + kPause;
     return false;

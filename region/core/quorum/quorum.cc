@@ -183,11 +183,15 @@ Confirmers Quorum::confirmers(uint32_t r, bool everybody) const {
   const auto is_able = [&](const Follower& follower) {
     return follower.counts != 0 && node_.peers.up(follower.node) && node_.peers.votes(follower.node);
   };
+  const auto rank = [&](const Follower& follower) {
+    const bool is_slow =
+        node_.peers.find(follower.node)->round_trips.is_slow() && !canary("slow_node_confirms");
+    return std::pair(!is_slow, follower.stands_round);
+  };
   while (everybody || !is_enough(true, is_asked, &RingMembers::r, r)) {
     const Follower* latest = nullptr;
     for (const Follower& follower : followers_)
-      if ((latest == nullptr || follower.stands_round > latest->stands_round) && is_able(follower) &&
-          !is_asked(follower))
+      if (is_able(follower) && !is_asked(follower) && (latest == nullptr || rank(follower) > rank(*latest)))
         latest = &follower;
     if (latest == nullptr) break;
     out.push_back(latest->node);

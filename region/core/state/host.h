@@ -68,6 +68,8 @@ struct Host {
   std::function<bool()> start_file_has_one_node = [] { return false; };
   // Returns what is wrong with the node's TLS certificate, or an empty string.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
+  // Returns whether the certificate in use has expired, or is not valid yet.
+  std::function<bool()> has_invalid_certificate = [] { return false; };
   // Returns whether clients must use TLS, and the node's certificate has expired.
   std::function<bool()> has_expired_certificate = [] { return false; };
   // Describes the Redis clients that have lately got CROSSSLOT.

@@ -54,18 +54,27 @@ Result<std::string> own_number(const std::string& name, const Result<sockaddr_st
 }  // namespace
 
 Result<std::optional<Settings::Listen>> await_own_address(Settings::Listen listen, const topology::Node& self,
-                                                          Duration most, Signals& signals, EventLog& log) {
+                                                          topology::WorkingAddresses& working, Duration most,
+                                                          Signals& signals, EventLog& log) {
   std::vector<std::vector<std::string>*> unset;
   for (auto* port : {&listen.resp, &listen.http, &listen.client, &listen.peer, &listen.ring})
     if (port->empty()) unset.push_back(port);
   const topology::Address named{self.peer.host, 0};
   const Instant begin = system_now().monotonic;
   Instant next_warning = begin;
-  topology::Resolver resolver;
+  topology::Resolver resolver(topology::find_address, &working);
   while (!unset.empty() && !resolver.find(0, named)) {
-    if (!wait_unless_stopped(signals, resolver.fd(), -1)) return std::optional<Settings::Listen>();
-    const auto number = own_number(named.host, resolver.take().at(0).address);
+    std::vector<topology::FoundAddress> found;
+    for (; found.empty(); found = resolver.take())
+      if (!wait_unless_stopped(signals, resolver.fd(), -1)) return std::optional<Settings::Listen>();
+    const std::string& fault = found.front().fault;
+    auto number = own_number(named.host, found.front().address);
+    if (!number && !fault.empty()) number = {Errc::io, fault};
     if (number) {
+      resolver.note_working(0);
+      if (!fault.empty())
+        log.write(LogLevel::warn, "this node's name does not resolve node=" + self.name +
+                                      " last_working_address=" + *number + log_field("reason", fault));
       for (auto* port : unset) port->push_back(*number);
       break;
     }
@@ -86,9 +95,13 @@ Result<std::optional<Settings::Listen>> await_own_address(Settings::Listen liste
 }
 
 void warn_of_loopback(const Settings::Listen& listen, const topology::Topology& cluster,
-                      const topology::Node& self, EventLog& log) {
+                      const topology::Node& self, const topology::WorkingAddresses& working, EventLog& log) {
   if (!listen.peer.empty() && !listen.ring.empty()) return;
-  const std::string here = topology::find_stray_loopback(cluster, self);
+  // A lookup would hold up the start while no name server answers.
+  const auto look_up = [&working](const topology::Address& named) {
+    return topology::find_address({working.find(named.host).value_or(named.host), named.port});
+  };
+  const std::string here = topology::find_stray_loopback(cluster, self, look_up);
   if (here.empty()) return;
   log.write(LogLevel::warn,
             "other machines cannot reach this node region=" + cluster.region(self.region).name +

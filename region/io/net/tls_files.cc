@@ -1,5 +1,6 @@
 #include "region/io/net/tls_files.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <ctime>
 #include <utility>
@@ -21,19 +22,27 @@ std::string why_not_valid(const Validity& validity, int64_t now_s) {
   return "";
 }
 
+std::string first_names(const std::vector<std::string>& names) {
+  constexpr size_t kNamesShown = 4;
+  std::string text = names.empty() ? "no name" : "";
+  for (size_t i = 0; i < std::min(names.size(), kNamesShown); ++i) text += (i > 0 ? ", " : "") + names[i];
+  return names.size() > kNamesShown ? text + " and more" : text;
+}
+
 }  // namespace
 
-TlsFiles::TlsFiles(std::string chain, std::string key, TlsVersion oldest, std::string node, EventLog& log)
+TlsFiles::TlsFiles(std::string chain, std::string key, TlsVersion oldest, Owner owner, EventLog& log)
     : chain_(std::move(chain)),
       key_(std::move(key)),
-      node_(std::move(node)),
+      node_(std::move(owner.node)),
+      host_(std::move(owner.host)),
       oldest_(oldest),
       log_(log),
       watch_({chain_, key_}) {}
 
 Result<std::unique_ptr<TlsFiles>> TlsFiles::open(const std::string& chain, const std::string& key,
-                                                 TlsVersion oldest, const std::string& node, EventLog& log) {
-  std::unique_ptr<TlsFiles> files(new TlsFiles(chain, key, oldest, node, log));
+                                                 TlsVersion oldest, Owner owner, EventLog& log) {
+  std::unique_ptr<TlsFiles> files(new TlsFiles(chain, key, oldest, std::move(owner), log));
   auto certificate = read_certificate(chain, key, oldest);
   if (!certificate) return certificate.error();
   files->certificate_ = *std::move(certificate);
@@ -47,6 +56,13 @@ int64_t TlsFiles::ends_s() const {
   return certificate_.validity.ends_s;
 }
 
+bool TlsFiles::has_expired() const { return std::time(nullptr) >= ends_s(); }
+
+bool TlsFiles::is_valid() const {
+  const std::lock_guard lock(mutex_);
+  return why_not_valid(certificate_.validity, std::time(nullptr)).empty();
+}
+
 std::shared_ptr<ssl_ctx_st> TlsFiles::context(TlsDoor door) const {
   const std::lock_guard lock(mutex_);
   return certificate_.of(door);
@@ -54,10 +70,11 @@ std::shared_ptr<ssl_ctx_st> TlsFiles::context(TlsDoor door) const {
 
 std::string TlsFiles::fault() const {
   const std::lock_guard lock(mutex_);
-  if (!refusal_.empty())
-    return "it keeps its previous certificate, because the new files cannot be used: " + refusal_;
   const std::string why = why_not_valid(certificate_.validity, std::time(nullptr));
-  return why.empty() ? "" : "TLS clients refuse it, because " + chain_ + " has " + why;
+  if (refusal_.empty()) return why.empty() ? "" : "TLS clients refuse it, because " + chain_ + " has " + why;
+  return (why.empty() ? "it keeps its previous certificate, because"
+                      : "TLS clients refuse it, because it has " + why + ", and") +
+         " the new files cannot be used: " + refusal_;
 }
 
 void TlsFiles::look(bool changed) {
@@ -79,12 +96,21 @@ void TlsFiles::warn_of_end(int64_t now_s) {
                  " ends=" + utc_text(validity.ends_s));
 }
 
+// Returns an empty string if the certificate may replace the one in use.
+std::string TlsFiles::why_refused(const Certificate& next, int64_t now_s) const {
+  if (const std::string why = why_not_valid(next.validity, now_s); !why.empty())
+    return chain_ + ": found " + why + ", expected a chain that is valid now";
+  const std::vector<std::string>& names = certificate_.names;
+  if (names.empty() || share_a_name(next.names, names) || share_a_name(next.names, {host_})) return "";
+  return chain_ + ": found a certificate for " + first_names(next.names) +
+         ", expected one with a present name (" + first_names(names) +
+         "); to change all names on purpose, restart the node";
+}
+
 void TlsFiles::read_again(bool changed, int64_t now_s) {
   tried_s_ = now_s;
   auto next = read_certificate(chain_, key_, oldest_);
-  std::string refusal = next ? why_not_valid(next->validity, now_s) : next.error().message;
-  if (next && !refusal.empty())
-    refusal = chain_ + ": found " + refusal + ", expected a chain that is valid now";
+  const std::string refusal = next ? why_refused(*next, now_s) : next.error().message;
   const bool is_news = changed || refusal != refusal_;
   {
     const std::lock_guard lock(mutex_);

@@ -66,12 +66,14 @@ struct RingLinks::Link {
   Duration pause = kPause;
   wan::LogLimit oversized_log, invalid_log;
   wan::LogLimit rejected_log{Duration::seconds(10)};  // A lasting fault makes every attempt fail.
+  wan::LogLimit unresolved_log{Duration::seconds(60)};
 };
 
 Result<std::unique_ptr<RingLinks>> RingLinks::open(const topology::Topology& topology,
                                                    const topology::Node& self, const std::string& secret_key,
-                                                   EventLog& log, const ListenAddresses& addresses) {
-  std::unique_ptr<RingLinks> links(new RingLinks(topology, self, secret_key, log));
+                                                   EventLog& log, const ListenAddresses& addresses,
+                                                   topology::WorkingAddresses* working) {
+  std::unique_ptr<RingLinks> links(new RingLinks(topology, self, secret_key, log, working));
   for (const auto& [number, link] : links->links_)
     if (links->keys_.find(number) == nullptr)
       return {Errc::invalid,
@@ -84,8 +86,9 @@ Result<std::unique_ptr<RingLinks>> RingLinks::open(const topology::Topology& top
 }
 
 RingLinks::RingLinks(const topology::Topology& topology, const topology::Node& self,
-                     const std::string& secret_key, EventLog& log)
-    : keys_(topology, self, secret_key),
+                     const std::string& secret_key, EventLog& log, topology::WorkingAddresses* working)
+    : resolver_(topology::find_address, working),
+      keys_(topology, self, secret_key),
       log_(log),
       who_(" region=" + topology.region(self.region).name + " node=" + self.name),
       input_(std::make_unique_for_overwrite<char[]>(kReadAtOnceBytes)) {
@@ -215,6 +218,10 @@ void RingLinks::take_addresses() {
     if (at == links_.end()) continue;  // The node has left the cluster.
     Link& link = at->second;
     link.finding = false;
+    if (!found.fault.empty() && link.unresolved_log.allow(now_))
+      log(LogLevel::warn, "peer name does not resolve",
+          "peer=" + link.node.name + " last_working_address=" + topology::endpoint_of(*found.address) +
+              " reason=\"" + found.fault + "\"");
     if (found.address)
       connect(link, *found.address);
     else
@@ -355,6 +362,7 @@ void RingLinks::opened(Connection& connection) {
   if (Link* const link = connection.link) {
     link->up = true;
     link->pause = kPause;
+    resolver_.note_working(raw(link->node.number));
     log(LogLevel::info, "peer link up", "peer=" + link->node.name);
     report({link->node.number, true});
     return;

@@ -40,11 +40,12 @@ class RingLinks {
   using LinkChange = wan::Transport::LinkChange;
 
   // Listens at `addresses`, or at the node's ring address if that list is empty. The first receive() starts
-  // connecting to the region's other nodes. `log` must outlive this object. Fails with Errc::io if an address
-  // cannot be bound, and with Errc::invalid if a node's public key is invalid.
+  // connecting to the region's other nodes. `log` and `working` must outlive this object. Fails with Errc::io
+  // if an address cannot be bound, and with Errc::invalid if a node's public key is invalid.
   static Result<std::unique_ptr<RingLinks>> open(const topology::Topology& topology,
                                                  const topology::Node& self, const std::string& secret_key,
-                                                 EventLog& log, const ListenAddresses& addresses = {});
+                                                 EventLog& log, const ListenAddresses& addresses = {},
+                                                 topology::WorkingAddresses* working = nullptr);
   ~RingLinks();
 
   // Opens and closes connections to match the nodes, addresses and keys of a new topology.
@@ -87,7 +88,7 @@ class RingLinks {
   struct Link;
 
   RingLinks(const topology::Topology& topology, const topology::Node& self, const std::string& secret_key,
-            EventLog& log);
+            EventLog& log, topology::WorkingAddresses* working);
   void tick(Instant now);
   void find_address(Link& link);
   void take_addresses();

@@ -68,7 +68,8 @@ Result<Certificate> parse_certificate(const PemFile& chain, const PemFile& key, 
   if (!private_key) return private_key.error();
   if (X509_check_private_key(parsed->certificates.front().get(), private_key->get()) != 1)
     return {Errc::invalid, key.path + ": found another certificate's key, expected that of " + chain.path};
-  Certificate out{new_context(TlsDoor::resp, oldest), new_context(TlsDoor::http, oldest), parsed->validity};
+  Certificate out{new_context(TlsDoor::resp, oldest), new_context(TlsDoor::http, oldest), parsed->validity,
+                  names_of(parsed->certificates.front().get())};
   for (const auto& context : {out.resp, out.http})
     if (!use_chain(context.get(), *parsed) || SSL_CTX_use_PrivateKey(context.get(), private_key->get()) != 1)
       return {Errc::invalid, chain.path + ": found a certificate that OpenSSL does not accept (" +

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "crdt/base/result.h"
 #include "region/io/security/pem.h"
@@ -21,6 +22,7 @@ enum class TlsVersion : uint8_t { v1_2, v1_3 };
 struct Certificate {
   std::shared_ptr<ssl_ctx_st> resp, http;  // the same but for the protocol that clients may ask for (ALPN)
   Validity validity;                       // of the whole chain, because clients check every certificate
+  std::vector<std::string> names;          // see names_of()
   const std::shared_ptr<ssl_ctx_st>& of(TlsDoor door) const { return door == TlsDoor::resp ? resp : http; }
 };
 

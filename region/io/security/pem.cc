@@ -1,5 +1,6 @@
 #include "region/io/security/pem.h"
 
+#include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509.h>
@@ -7,6 +8,8 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <array>
+#include <cctype>
 #include <cerrno>
 #include <ctime>
 #include <system_error>
@@ -126,6 +129,63 @@ std::optional<Validity> validity_of(const X509* certificate) {
 bool names_host(X509* certificate, const std::string& host) {
   return X509_check_ip_asc(certificate, host.c_str(), 0) == 1 ||
          X509_check_host(certificate, host.data(), host.size(), 0, nullptr) == 1;
+}
+
+namespace {
+
+// The name goes into logs and reports, so bytes that no host name has become question marks.
+std::string host_name_text(const ASN1_STRING* name) {
+  std::string text(reinterpret_cast<const char*>(ASN1_STRING_get0_data(name)),
+                   static_cast<size_t>(ASN1_STRING_length(name)));
+  for (char& c : text) c = c >= ' ' && c <= '~' ? c : '?';
+  return text;
+}
+
+std::string ip_address_text(const ASN1_STRING* address) {
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  if (const int size = ASN1_STRING_length(address); size == 4 || size == 16)
+    inet_ntop(size == 4 ? AF_INET : AF_INET6, ASN1_STRING_get0_data(address), text.data(), text.size());
+  return text.data();
+}
+
+bool is_same_host(std::string_view a, std::string_view b) {
+  return std::ranges::equal(
+      a, b, [](unsigned char x, unsigned char y) { return std::tolower(x) == std::tolower(y); });
+}
+
+// A wildcard stands for exactly one label.
+bool covers_host(std::string_view pattern, std::string_view host) {
+  const size_t dot = host.find('.');
+  return is_same_host(pattern, host) || (pattern.starts_with("*.") && dot != std::string_view::npos &&
+                                         is_same_host(pattern.substr(1), host.substr(dot)));
+}
+
+}  // namespace
+
+std::vector<std::string> names_of(const X509* certificate) {
+  const std::unique_ptr<GENERAL_NAMES, decltype(&GENERAL_NAMES_free)> alternatives(
+      static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)),
+      GENERAL_NAMES_free);
+  ERR_clear_error();
+  std::vector<std::string> names;
+  for (int i = 0; i < sk_GENERAL_NAME_num(alternatives.get()); ++i) {
+    int type = 0;
+    const void* value = GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(alternatives.get(), i), &type);
+    if (type == GEN_DNS) names.push_back(host_name_text(static_cast<const ASN1_STRING*>(value)));
+    if (type == GEN_IPADD) names.push_back(ip_address_text(static_cast<const ASN1_STRING*>(value)));
+  }
+  const X509_NAME* subject = X509_get_subject_name(certificate);
+  if (const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1); names.empty() && at >= 0)
+    names.push_back(host_name_text(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at))));
+  std::erase(names, "");
+  return names;
+}
+
+bool share_a_name(const std::vector<std::string>& some, const std::vector<std::string>& others) {
+  return std::ranges::any_of(some, [&](const std::string& one) {
+    return std::ranges::any_of(
+        others, [&](const std::string& other) { return covers_host(one, other) || covers_host(other, one); });
+  });
 }
 
 Bytes public_key_der(const X509* certificate) {

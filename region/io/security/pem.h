@@ -44,6 +44,11 @@ std::optional<Validity> validity_of(const X509* certificate);
 // Returns whether a client that connects to this host name or IP address accepts the names in the
 // certificate.
 bool names_host(X509* certificate, const std::string& host);
+// Returns the host names and IP addresses that the certificate is for. A name may begin with a wildcard.
+// The subject's common name counts only if the certificate has no alternative names.
+std::vector<std::string> names_of(const X509* certificate);
+// Returns whether some host name or address matches a name in each of the two lists.
+bool share_a_name(const std::vector<std::string>& some, const std::vector<std::string>& others);
 // The certificate's public key in DER; empty if OpenSSL cannot encode it.
 Bytes public_key_der(const X509* certificate);
 

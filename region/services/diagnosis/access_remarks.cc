@@ -93,6 +93,15 @@ Lines find_refusing_nodes(const Reports& nodes) {
   return lines;
 }
 
+Lines find_invalid_certificates(const Reports& nodes) {
+  Lines lines;
+  for (const Json& node : nodes)
+    if (const auto fault = node.find("certificate_fault");
+        fault != node.end() && fault->is_string() && node.value("certificate_invalid", false))
+      lines.push_back(node.value("node", "") + ": " + fault->get<std::string>());
+  return lines;
+}
+
 Lines find_missing_users(const Reports& nodes) {
   const bool answered = std::ranges::any_of(
       nodes, [](const Json& node) { return !node.contains("unreachable") && !refuses_clients(node); });
@@ -112,7 +121,8 @@ Lines find_access_remarks(const Reports& nodes) {
         source_of(node) == "file" && fault != node.end() && fault->is_string())
       faults.push_back(name + " keeps its previous users, because the users file has an error: " +
                        fault->get<std::string>());
-    if (const auto fault = node.find("certificate_fault"); fault != node.end() && fault->is_string())
+    if (const auto fault = node.find("certificate_fault");
+        fault != node.end() && fault->is_string() && !node.value("certificate_invalid", false))
       certificates.push_back(name + ": " + fault->get<std::string>());
     if (node.value("admits_everybody", true) && !refuses_clients(node))
       append(open, name + " (" + why_open(node) + ")");

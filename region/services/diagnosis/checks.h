@@ -19,6 +19,8 @@ using Lines = std::vector<std::string>;
 
 // Reports problems with users and certificates (docs/operations/users.md). Unreachable nodes are skipped.
 Lines find_access_remarks(const Reports& nodes);
+// Names the nodes whose certificate in use has expired, or is not valid yet.
+Lines find_invalid_certificates(const Reports& nodes);
 // Names the nodes that refuse clients because they are less protected than their cluster, and the remedy.
 Lines find_refusing_nodes(const Reports& nodes);
 // Returns one line if no node has a users file.
@@ -99,6 +101,8 @@ Lines find_late_feed_readers(const Reports& nodes);
 
 // Names each node that is suspected to be down, and says by whom, how strongly and for how long.
 Lines find_suspected(const Reports& nodes);
+// Names the nodes that have handed their partitions over because of a lasting delay, and other slow links.
+Lines find_slow_nodes(const Reports& nodes);
 // Names each node that answers `status`, but that other nodes have been unable to reach for a while.
 Lines find_unreached(const Reports& nodes);
 // Names each region from which some other region receives nothing, unless their link was cut.

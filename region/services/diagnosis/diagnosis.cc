@@ -70,6 +70,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::failure, find_stalled_recoveries(nodes));
   add(Severity::failure, find_lost_writes(nodes));
   add(Severity::failure, find_refusing_nodes(nodes));
+  add(Severity::failure, find_invalid_certificates(nodes),
+      "Install a valid certificate and its key. The node reads the files without a restart.");
   add(Severity::failure, unserved.full_disks);
   add(Severity::failure, find_lasting_differences(nodes), kCheckDisks);
   add(Severity::failure, find_stalled_expiry(nodes));
@@ -79,6 +81,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
 
   add(Severity::warning, find_overloaded(nodes),
       "Spread the clients over all nodes, send less, or add nodes.");
+  add(Severity::warning, find_slow_nodes(nodes),
+      "Check the network cards, cables and routes of these machines.");
   add(Severity::warning, find_undecided_transactions(nodes),
       "The keys are unlocked as soon as both partitions have a quorum. Start the stopped nodes.");
   add(Severity::warning, find_weak_writes(nodes));
