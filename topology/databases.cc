@@ -63,6 +63,21 @@ std::string exact_size(uint64_t bytes) {
   return std::to_string(number) + unit;
 }
 
+Result<bool> parse_eviction_policy(std::string_view text) {
+  if (text.ends_with("-lru")) text.remove_suffix(std::string_view("-lru").size());
+  if (text == "allkeys" || text == "volatile") return text == "volatile";
+  return {Errc::invalid, R"("allkeys", or "volatile" to evict only keys with a TTL)"};
+}
+
+const char* redis_policy_of(const DatabaseSettings& settings) {
+  if (settings.cache_bytes_max == 0) return "noeviction";
+  return settings.evicts_volatile ? "volatile-lru" : "allkeys-lru";
+}
+
+bool has_volatile_cache(const Topology& topology) {
+  return std::ranges::any_of(topology.databases, &DatabaseSettings::evicts_volatile);
+}
+
 DatabaseSettings settings_of(const Topology& topology, uint8_t database) {
   const auto found = std::ranges::find(topology.databases, database, &DatabaseSettings::number);
   return found == topology.databases.end() ? DatabaseSettings{database} : *found;
@@ -76,13 +91,19 @@ void set_database(std::vector<DatabaseSettings>& databases, DatabaseSettings set
 }
 
 std::string describe_database(const DatabaseSettings& settings) {
-  if (settings.cache_bytes_max > 0) return "cache of " + exact_size(settings.cache_bytes_max);
+  if (settings.cache_bytes_max > 0)
+    return (settings.evicts_volatile ? "volatile cache of " : "cache of ") +
+           exact_size(settings.cache_bytes_max);
   return settings.deletes_win ? "deletes win" : "plain";
 }
 
-std::string database_command(const DatabaseSettings& settings) {
+std::string database_command(const DatabaseSettings& settings, const DatabaseSettings& present) {
   const std::string command = "`atoll topology database " + std::to_string(settings.number);
-  if (settings.cache_bytes_max > 0) return command + " --cache " + exact_size(settings.cache_bytes_max) + "`";
+  const char* policy = settings.evicts_volatile  ? " --evict volatile"
+                       : present.evicts_volatile ? " --evict allkeys"
+                                                 : "";
+  if (settings.cache_bytes_max > 0)
+    return command + " --cache " + exact_size(settings.cache_bytes_max) + policy + "`";
   return command + (settings.deletes_win ? " --deletes-win`" : " --plain`");
 }
 
@@ -94,6 +115,7 @@ std::string format_databases(const std::vector<DatabaseSettings>& databases) {
       text += "cache_bytes_max = " + std::to_string(one.cache_bytes_max) + "\n";
     else
       text += one.deletes_win ? "deletes_win = true\n" : "deletes_win = false\n";
+    if (one.evicts_volatile) text += "evict = \"volatile\"\n";
   }
   return text;
 }

@@ -190,7 +190,7 @@ class Parser {
   }
 
   void read_database(Section section) {
-    section.allow({"number", "cache_bytes_max", "deletes_win"});
+    section.allow({"number", "cache_bytes_max", "deletes_win", "evict"});
     const auto number = static_cast<uint8_t>(section.required_number("number", {0, kDatabases - 1}));
     claim(databases_, uint16_t{number}, section, "number", "number " + std::to_string(number));
     section.rename("[[database]] " + std::to_string(number));
@@ -207,6 +207,14 @@ class Parser {
       settings.cache_bytes_max = *bytes;
     } else if (!deletes_win) {
       section.fail(section.at(), "no setting in " + section.title(), "cache_bytes_max or deletes_win");
+    }
+    if (const auto policy = section.text("evict", R"("allkeys" or "volatile")")) {
+      const auto is_volatile = parse_eviction_policy(*policy);
+      if (!is_volatile) section.fail_value("evict", is_volatile.error().message);
+      if (settings.cache_bytes_max == 0)
+        section.fail(section.at("evict"), "evict without cache_bytes_max in " + section.title(),
+                     "both keys, or no evict");
+      settings.evicts_volatile = *is_volatile;
     }
     set_database(topology_.databases, settings);
   }

@@ -121,9 +121,14 @@ bool drops_feed_unknowingly(const Revision& now, const Revision& next) {
 }
 
 bool drops_databases_unknowingly(const Revision& now, const Revision& next) {
-  if (next.number != now.number + 1 || now.file.databases.empty() || !next.file.databases.empty())
-    return false;
-  return lacks_record_of("database " + std::to_string(now.file.databases.front().number), now, next);
+  if (next.number != now.number + 1 || now.file.databases.empty()) return false;
+  const auto is_unrecorded = [&](const DatabaseSettings& one) {
+    return lacks_record_of("database " + std::to_string(one.number), now, next);
+  };
+  if (next.file.databases.empty() && is_unrecorded(now.file.databases.front())) return true;
+  return std::ranges::any_of(now.file.databases, [&](const DatabaseSettings& one) {
+    return one.evicts_volatile && !next.file.spares_keys_without_ttl(one.number) && is_unrecorded(one);
+  });
 }
 
 void note_replaced(const Topology& before, Revision& next) {

@@ -64,8 +64,13 @@ struct DatabaseSettings {
   // A cache evicts keys when one copy of its rows exceeds this size. Other databases have 0 here.
   uint64_t cache_bytes_max = 0;
   bool deletes_win = false;  // The deletes of a cache win in any case.
+  bool evicts_volatile =
+      false;  // The cache evicts only keys with a TTL. Programs before format 17 skip this.
   friend bool operator==(const DatabaseSettings&, const DatabaseSettings&) = default;
-  void fields(auto& io) { io(number, cache_bytes_max, deletes_win); }
+  void fields(auto& io) {
+    io(number, cache_bytes_max, deletes_win);
+    io.behind(evicts_volatile, evicts_volatile);
+  }
 };
 
 inline constexpr uint32_t kFeedHoursMax = 365 * 24;
@@ -92,7 +97,8 @@ struct Topology {
 
   // Programs before format 13 cannot read a topology with these settings.
   bool has_feed_settings() const { return feed_hours != 0 || feed_bytes_max != kFeedBytesDefault; }
-  // These two return 0 unless the database is a cache. A share is the limit of one partition.
+  // These two return 0 unless the database is a cache. A share is what one partition adds to the size
+  // of its node's pool (rule 106).
   uint64_t cache_bytes_max(uint8_t database) const {
     for (const DatabaseSettings& one : databases)
       if (one.number == database) return one.cache_bytes_max;
@@ -101,6 +107,11 @@ struct Topology {
   uint64_t cache_share(uint8_t database) const {
     const uint64_t bytes = cache_bytes_max(database);
     return bytes == 0 || placement.is_whole(database) ? bytes : bytes / placement.partitions;
+  }
+  bool spares_keys_without_ttl(uint8_t database) const {
+    for (const DatabaseSettings& one : databases)
+      if (one.number == database) return one.evicts_volatile;
+    return false;
   }
   // In these masks, bit d stands for database d.
   uint16_t cache_databases() const {

@@ -22,6 +22,7 @@ inline constexpr Errc kInvalidObject{135};
 inline constexpr Errc kNoGroup{136};
 inline constexpr Errc kNoStream{137};
 inline constexpr Errc kBusyGroup{138};
+inline constexpr Errc kOutOfMemory{139};  // A cache cannot make room for the write.
 }  // namespace cause
 
 constexpr bool is_cause(Errc code) { return code >= cause::kNeedsOperator; }

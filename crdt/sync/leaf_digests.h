@@ -21,6 +21,7 @@
 #include "crdt/encoding/wire.h"
 #include "crdt/rows/rows.h"
 #include "crdt/sync/database_sizes.h"
+#include "crdt/sync/key_sizes.h"
 #include "crdt/sync/shared_vector.h"
 
 namespace atolldb::crdt {
@@ -69,6 +70,7 @@ class LeafDigests {
   // Records that a long key has gained its first row with a digest (1), or lost its last (-1).
   void account_name(BytesView prefix, int sign) { resize(prefix, sign * name_bytes(prefix)); }
   const DatabaseSizes& sizes() const { return sizes_; }
+  KeySizes& key_sizes() { return key_sizes_; }
   void restore_sizes(const std::vector<uint64_t>& image) { sizes_.restore(image, root_ == Digest()); }
   void set_leaf(uint32_t leaf, const Digest& digest);
   // Updates the leaf's idle sum when old_baselines() of a row changes from `before` to `after`.
@@ -109,6 +111,7 @@ class LeafDigests {
   }
   void resize(BytesView row_key, int64_t bytes) {
     if (bytes == 0) return;
+    key_sizes_.change(row_key, bytes);
     if (const KeyView key = key_in(row_key); !is_reply_record(key))
       sizes_.change(key.database(), bytes, !scrub_.at().empty() && row_key <= scrub_.at());
   }
@@ -121,6 +124,7 @@ class LeafDigests {
   bool idle_known_ = true;
   LeafCheck scrub_;
   DatabaseSizes sizes_;
+  KeySizes key_sizes_;
 };
 
 }  // namespace atolldb::crdt

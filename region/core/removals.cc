@@ -40,13 +40,6 @@ size_t take_periods(Instant& last, Instant now, Duration period) {
   return static_cast<size_t>(std::min((now - std::exchange(last, now)).ns / period.ns, kPeriodsMax));
 }
 
-bool has_any_row(StoreRows& rows, BytesView prefix) {
-  bool found = false;
-  rows.walk_summaries(prefix, crdt::key_end(prefix),
-                      [&found](BytesView, BytesView) { return !(found = true); });
-  return found;
-}
-
 // The time is rounded, so that several entries of one key in the expiry index collapse into one.
 uint64_t postponed_from(uint64_t now_ms) { return (now_ms / kPostponedExpiryMs + 2) * kPostponedExpiryMs; }
 
@@ -264,7 +257,7 @@ size_t Removals::step(Partition& partition, uint64_t now_ms, size_t work_max) {
   // A key that has expired and been rewritten too often is indexed at time 1, so that it is trimmed at once.
   up_to = std::max<uint64_t>(up_to, 1);
   const auto next_look = [&](const DeadlineIndex::Due& one) -> std::optional<uint64_t> {
-    if (!removes && !has_any_row(partition.rows(), one.prefix)) return crdt::kNever;
+    if (!removes && !partition.rows().has_any(one.prefix)) return crdt::kNever;
     const std::optional<Key> key = crdt::find_key(partition.rows(), one.prefix);
     if (!key)
       return crdt::has_lost_name(partition.rows(), one.prefix) ? now_ms + kFollowsAfterMs : crdt::kNever;
@@ -291,7 +284,10 @@ size_t Removals::step(Partition& partition, uint64_t now_ms, size_t work_max) {
     }
     work += 1 + (held_.rows.rows_erased() - erased) / StoreRows::kRowsOfRemoval;
     batch.meta.push_back({std::move(one.name), std::nullopt});
-    if (*next != crdt::kNever) again.emplace_back(std::move(one.prefix), *next);
+    if (*next != crdt::kNever)
+      again.emplace_back(std::move(one.prefix), *next);
+    else
+      held_.deadlines.note_finished_entry();
   }
   // A new entry may have the name of an erased entry, so it has to be written after the erasures.
   for (const auto& [prefix, at_ms] : again) held_.deadlines.note(prefix, at_ms);

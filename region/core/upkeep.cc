@@ -41,6 +41,7 @@ void forget_surplus_receipts(const Partitions& partitions) {
 void Upkeep::step() {
   if (node_.now.monotonic >= next_sweep_) sweep();
   if (node_.now.monotonic >= next_removal_) remove_expired();
+  if (node_.now.monotonic >= next_index_walk_) walk_expiry_index();
   if (node_.now.monotonic >= next_eviction_) evict();
   if (node_.now.monotonic >= next_count_) count_items();
 }
@@ -68,6 +69,7 @@ void Upkeep::survey() {
   if (next_eviction_ == Instant::never()) evict();
   if (next_count_ == Instant::never()) count_items();
   if (next_removal_ == Instant::never()) remove_expired();
+  if (next_index_walk_ == Instant::never()) walk_expiry_index();
 }
 
 void Upkeep::spill_snapshots() {
@@ -149,18 +151,18 @@ void Upkeep::remove_expired() {
     next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
 }
 
+void Upkeep::walk_expiry_index() {
+  const bool may_run = knows_its_data() && held_.half_merged.empty() && node_.store.has_reserve();
+  next_index_walk_ =
+      may_run && stale_deadlines_.step() ? node_.now.monotonic + Removals::kEvery : Instant::never();
+}
+
 // A step visits all partitions, so steps follow each other quickly only while an old excess is being removed.
 void Upkeep::evict() {
   next_eviction_ = Instant::never();
-  if (node_.topology.cache_databases() == 0 || !knows_its_data()) return;
+  if (!knows_its_data()) return;
   size_t unearned = work_.load.waiting > 0 ? kEvictedBesideClients : kEvictedAStep;
-  auto at = partitions_.upper_bound(evicted_);
-  for (size_t left = partitions_.size(); left > 0; --left, ++at) {
-    if (at == partitions_.end()) at = partitions_.begin();
-    if (unearned > 0) evicted_ = at->first;
-    Coordinator* coordinator = at->second->coordinator();
-    if (coordinator != nullptr && coordinator->evictions().step(unearned)) wake_(*at->second);
-  }
+  evictor_.step(unearned);
   if (unearned == 0) next_eviction_ = node_.now.monotonic + Removals::kEvery;
 }
 

@@ -6,12 +6,14 @@
 #include <functional>
 #include <set>
 
+#include "region/core/coordinator/cache_evictor.h"
 #include "region/core/expiry_surveys.h"
 #include "region/core/fence_removals.h"
 #include "region/core/removals.h"
 #include "region/core/repair/comparisons.h"
 #include "region/core/repair/scrub.h"
 #include "region/core/replica/partition.h"
+#include "region/core/stale_deadlines.h"
 #include "region/core/state/node_state.h"
 
 namespace atolldb::region {
@@ -31,13 +33,17 @@ class Upkeep {
         make_room_(std::move(make_room)),
         wake_(std::move(wake)),
         removals_(node, work, journal, held, partitions),
+        stale_deadlines_(node, journal, held, partitions),
+        evictor_(node, work, partitions, wake_),
         expiry_surveys_(node, work, journal, held, partitions),
         fence_removals_(node, work, journal, held, partitions),
         scrub_(node, work, journal, held, partitions),
         comparisons_(node, work, journal, held, partitions) {}
 
   // Steps that are due before the next tick; step() takes them.
-  Instant next_step() const { return std::min({next_sweep_, next_removal_, next_eviction_, next_count_}); }
+  Instant next_step() const {
+    return std::min({next_sweep_, next_removal_, next_index_walk_, next_eviction_, next_count_});
+  }
   void step();
   void tick();
   // Nothing is under way.
@@ -58,6 +64,7 @@ class Upkeep {
   void look_for_sweeps();
   void sweep();
   void remove_expired();
+  void walk_expiry_index();
   void evict();
   void index_conflicts();
   void spill_snapshots();
@@ -83,7 +90,9 @@ class Upkeep {
   PartitionId counted_{};  // whose collections were counted last
   Removals removals_;
   Instant next_removal_;
-  PartitionId evicted_{};  // This partition was the last to get unearned evictions.
+  StaleDeadlines stale_deadlines_;
+  Instant next_index_walk_ = Instant::never();
+  CacheEvictor evictor_;
   Instant next_eviction_ = Instant::never();
   ExpirySurveys expiry_surveys_;
   FenceRemovals fence_removals_;

@@ -523,15 +523,16 @@ void add_races(Families& families, const json& status) {
 }
 
 void add_databases(Families& families, const json& databases) {
-  constexpr std::array<std::array<const char*, 3>, 9> kFields{{
+  constexpr std::array<std::array<const char*, 3>, 10> kFields{{
       {"bytes", "atoll_database_bytes", "Size of the database's rows in this node's replicas."},
       {"cache_bytes_max", "atoll_cache_bytes_max",
        "Size limit of one copy of the database, or 0 if the database is no cache."},
       {"over_limit_ms", "atoll_cache_over_limit_seconds",
-       "Time for which a partition of the cache has been above 110 % of its share."},
+       "Time for which this node's part of the cache has been above 110 % of its size."},
       {"evicted", "atoll_evicted_keys_total", "Keys that this node has evicted from the database."},
       {"evicted_oversized", "atoll_evicted_oversized_keys_total",
-       "Evicted keys that alone exceeded their partition's share of the cache."},
+       "Evicted keys that exceeded the cache's limit for one key."},
+      {"refused", "atoll_cache_refused_writes_total", "Writes that the cache has refused with OOM."},
       {"hits", "atoll_database_hits_total", "Reads by Redis commands that have found data in the database."},
       {"misses", "atoll_database_misses_total",
        "Reads by Redis commands that have found no data in the database."},

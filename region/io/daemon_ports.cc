@@ -8,6 +8,7 @@
 #include "region/io/ports/auditor.h"
 #include "region/io/ports/descriptors.h"
 #include "region/resp/protocol/script_digest.h"
+#include "topology/databases.h"
 
 namespace atolldb::region {
 namespace {
@@ -39,6 +40,9 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };
   out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };
   out.cache_bytes_max = [&daemon](uint8_t database) { return daemon.topology.cache_bytes_max(database); };
+  out.eviction_policy = [&daemon](uint8_t database) {
+    return topology::redis_policy_of(topology::settings_of(daemon.topology, database));
+  };
   out.hash_password = password_secret;
   out.entropy = entropy;
   out.scripts = daemon.scripts;

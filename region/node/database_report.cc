@@ -15,12 +15,10 @@ void DatabaseReport::tick() {
     History& history = histories_[database];
     history.oversized.note(state.work.counted.evicted_oversized[database], now);
     history.fences_dropped.note(state.work.counted.fences_dropped[database], now);
-    const auto earlier = std::exchange(history.over_since, {});
-    const uint64_t share = state.topology.cache_share(database);
-    if (share == 0) continue;
-    for (const auto& [id, partition] : node_.partitions())
-      if (partition->is_member() && partition->data().database_bytes(database) > share + share / 10)
-        history.over_since[id] = earlier.contains(id) ? earlier.at(id) : now;
+    history.refused.note(state.work.counted.cache_refusals[database], now);
+    const region::CachePool& pool = state.work.caches.of_database[database];
+    const bool is_over = pool.excess() > pool.bytes_max() / 10;
+    history.over_since = is_over ? std::optional(history.over_since.value_or(now)) : std::nullopt;
   }
 }
 
@@ -41,8 +39,7 @@ nlohmann::json DatabaseReport::entry_of(uint8_t database, uint64_t fenced_keys) 
   if (database != 0 && !deletes_win && bytes + fenced_keys + lookups.hits + lookups.misses == 0) return {};
   const History& history = histories_[database];
   const Instant now = state.now.monotonic;
-  Instant over_since = now;
-  for (const auto& [id, since] : history.over_since) over_since = std::min(over_since, since);
+  const Instant over_since = history.over_since.value_or(now);
   nlohmann::json out{{"number", database},
                      {"cache_bytes_max", state.topology.cache_bytes_max(database)},
                      {"deletes_win", deletes_win},
@@ -51,10 +48,15 @@ nlohmann::json DatabaseReport::entry_of(uint8_t database, uint64_t fenced_keys) 
                      {"over_limit_ms", (now - over_since).as_millis()},
                      {"evicted", counts.evicted[database]},
                      {"evicted_oversized", counts.evicted_oversized[database]},
+                     {"refused", counts.cache_refusals[database]},
                      {"hits", lookups.hits},
                      {"misses", lookups.misses},
                      {"fenced_keys", fenced_keys},
                      {"fences_dropped", counts.fences_dropped[database]}};
+  if (state.topology.spares_keys_without_ttl(database)) out["evict"] = "volatile";
+  if (const region::CachePool& pool = state.work.caches.of_database[database]; pool.share > 0)
+    out["key_bytes_max"] = pool.key_bytes_max;
+  if (history.refused.count > 0) out["refused_age_ms"] = (now - history.refused.at).as_millis();
   if (history.oversized.count > 0) out["oversized_age_ms"] = (now - history.oversized.at).as_millis();
   if (history.fences_dropped.count > 0)
     out["fences_dropped_age_ms"] = (now - history.fences_dropped.at).as_millis();

@@ -3,9 +3,9 @@
 // when the troubles of a database began or last occurred.
 
 #include <array>
-#include <map>
 #include <memory>
 #include <nlohmann/json_fwd.hpp>
+#include <optional>
 #include <utility>
 
 #include "region/core/node.h"
@@ -32,8 +32,8 @@ class DatabaseReport {
     }
   };
   struct History {
-    Rise oversized, fences_dropped;
-    std::map<PartitionId, Instant> over_since;  // These partitions are above 110 % of their share.
+    Rise oversized, refused, fences_dropped;
+    std::optional<Instant> over_since;  // The node's pool is above 110 % of its size.
   };
 
   nlohmann::json entry_of(uint8_t database, uint64_t fenced_keys) const;

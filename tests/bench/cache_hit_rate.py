@@ -3,11 +3,12 @@
 
     tests/bench/cache_hit_rate.py [--build build] [--valkey DIR] [--nodes 3]
 
-Both servers get the same reads at the same time, and each miss is followed by a SET. Keys follow Zipf's law. Valkey's
+Both servers get the same pipelines of reads at the same time, and each miss is followed by a SET. Keys follow
+Zipf's law. Database 0 spreads over the nodes. The others are whole, and one of them is read in transactions. Valkey's
 maxmemory is adjusted until Valkey holds as many entries as Atoll. Valkey measures a key's idle time in whole seconds,
 so the load is slow enough for an unused entry to stay for several seconds. An exact LRU cache is computed as well.
 
-The benchmark fails if Atoll reaches less than 0.9 of Valkey's hit rate."""
+The benchmark fails if Atoll reaches less than 0.95 of Valkey's hit rate."""
 
 from __future__ import annotations
 
@@ -26,12 +27,13 @@ from typing import Any
 
 from servers import Client, atoll, redis_server
 
-EXPONENTS = (0.7, 0.9, 1.1)  # Each exponent has a database of its own.
+# Each load has a database of its own: the exponent, and whether the reads run in MULTI and EXEC.
+LOADS = ((0.7, False), (0.9, False), (1.1, False), (0.7, True))
 KEYS, CACHE_SIZE, VALUE = 50_000, "1MiB", random.Random(0).randbytes(200)
 VALKEY_ENTRY_BYTES = 300  # This estimate only sets the size of a correction.
 BATCH, BATCHES_PER_ROUND = 50, 20  # A paced round takes one second.
 FILLING_ROUNDS, WARMING_ROUNDS, MEASURED_ROUNDS = 15, 12, 15
-RATIO_MIN, ENTRIES_ERROR_MAX = 0.9, 0.03
+RATIO_MIN, ENTRIES_ERROR_MAX = 0.95, 0.03
 
 
 def pipeline(client: Client, *commands: tuple[Any, ...]) -> list[Any]:
@@ -43,17 +45,18 @@ def pipeline(client: Client, *commands: tuple[Any, ...]) -> list[Any]:
     return replies
 
 
-def read_through(client: Client, keys: list[str]) -> int:
+def read_through(client: Client, keys: list[str], in_transaction: bool) -> int:
     """Fills the missing keys, and returns the number of hits."""
-    values = pipeline(client, *(("GET", key) for key in keys))
+    reads = [("GET", key) for key in keys]
+    values = pipeline(client, ("MULTI",), *reads, ("EXEC",))[-1] if in_transaction else pipeline(client, *reads)
     missing = [key for key, value in zip(keys, values) if value is None]
     pipeline(client, *(("SET", key, VALUE) for key in missing))
     return len(keys) - len(missing)
 
 
 class Comparison:
-    def __init__(self, exponent: float, ours: Client, valkey: Client) -> None:
-        self.exponent, self.ours, self.valkey = exponent, ours, valkey
+    def __init__(self, exponent: float, in_transaction: bool, ours: Client, valkey: Client) -> None:
+        self.exponent, self.in_transaction, self.ours, self.valkey = exponent, in_transaction, ours, valkey
         self.random = random.Random(1)
         self.weights = list(itertools.accumulate(rank ** -exponent for rank in range(1, KEYS + 1)))
         self.exact: collections.OrderedDict[str, None] = collections.OrderedDict()
@@ -62,7 +65,8 @@ class Comparison:
 
     def read_batch(self) -> None:
         keys = [f"page:{rank:05}" for rank in self.random.choices(range(KEYS), cum_weights=self.weights, k=BATCH)]
-        self.sums.update(reads=BATCH, ours=read_through(self.ours, keys), valkey=read_through(self.valkey, keys),
+        self.sums.update(reads=BATCH, ours=read_through(self.ours, keys, self.in_transaction),
+                         valkey=read_through(self.valkey, keys, self.in_transaction),
                          exact=sum(key in self.exact for key in keys))
         for key in keys:
             self.exact[key] = None
@@ -83,7 +87,8 @@ class Comparison:
         ratio = sums["ours"] / sums["valkey"]
         is_fair = abs(sums["our_entries"] / sums["valkey_entries"] - 1) <= ENTRIES_ERROR_MAX
         verdict = "FAILED: the sizes differ" if not is_fair else "ok" if ratio >= RATIO_MIN else "FAILED"
-        print(f"{self.exponent:8}", *(f"{sums[name] / sums['reads']:9.3f}" for name in ("ours", "valkey", "exact")),
+        print(f"{self.exponent:8}", f"{'MULTI' if self.in_transaction else 'pipeline':8}",
+              *(f"{sums[name] / sums['reads']:9.3f}" for name in ("ours", "valkey", "exact")),
               f"{ratio:6.2f}", *(f"{sums[name] // MEASURED_ROUNDS:17}" for name in ("our_entries", "valkey_entries")),
               "", verdict)
         return verdict == "ok"
@@ -116,18 +121,18 @@ def main() -> int:
         cluster = stack.enter_context(
             atoll(options.build, ["eu"], options.nodes, options.base_port, ["--partitions", "8"]))
         comparisons = []
-        for database, exponent in enumerate(EXPONENTS):
+        for database, (exponent, in_transaction) in enumerate(LOADS):
             subprocess.run([os.path.join(options.build, "atoll"), "topology", "database", str(database), "--cache",
                             CACHE_SIZE, "-t", str(cluster.topology)], check=True, stdout=subprocess.DEVNULL)
             server = stack.enter_context(
                 redis_server(valkey, more=["--appendonly", "no", "--maxmemory-policy", "allkeys-lru"]))
             ours, theirs = (stack.enter_context(Client(system.port)) for system in (cluster, server))
             pipeline(ours, ("SELECT", database))
-            comparisons.append(Comparison(exponent, ours, theirs))
+            comparisons.append(Comparison(exponent, in_transaction, ours, theirs))
         run_rounds(comparisons, FILLING_ROUNDS, is_paced=False)
         run_rounds(comparisons, WARMING_ROUNDS, is_paced=True)
         run_rounds(comparisons, MEASURED_ROUNDS, is_paced=True)
-    print("exponent     Atoll    Valkey exact LRU  ratio   Atoll's entries  Valkey's entries")
+    print("exponent reads        Atoll    Valkey exact LRU  ratio   Atoll's entries  Valkey's entries")
     return 0 if all([comparison.report() for comparison in comparisons]) else 1
 
 

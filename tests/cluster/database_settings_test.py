@@ -14,6 +14,8 @@ from imports import Follower, ImportTest
 from resp_client import Client
 from upgrade_test import RELEASE_0_6, build_release
 
+RELEASE_0_7 = "169c5052"
+
 
 def entries(database: int, count: int, prefix: str = "page") -> list[tuple[Any, ...]]:
     return [("SELECT", database), *(("SET", f"{prefix}:{n}", os.urandom(1000)) for n in range(count))]
@@ -39,11 +41,12 @@ class Settings(DatabaseTest):
     def test_a_limit_asks_before_it_evicts_and_is_reported(self) -> None:
         self.begin()
         for words, cause in (("0 --cache 100kb", "at least 256KiB"), ("0 --cache 2gigs", "units"),
-                             ("16 --plain", "0 to 15"), ("--cache 1gb", "no database")):
+                             ("16 --plain", "0 to 15"), ("--cache 1gb", "no database"),
+                             ("0 --evict volatile", "no cache"), ("0 --cache 1gb --evict lfu", "allkeys")):
             self.assertIn(cause, self.topology("database", *words.split(), fails=True))
         self.assertNotIn("evict", self.topology("database", "3", "--cache", "1.5 GB"))
         write(self.cluster, entries(0, 400, "{one}") + entries(1, 400))
-        self.assertIn("may hold only 256.0 KiB", self.topology("database", "0", "--cache", "1mb", fails=True))
+        self.assertIn("evicts about", self.topology("database", "0", "--cache", "256kb", fails=True))
         changed = Path(self.cluster.root) / "changed.toml"
         changed.write_text(self.topology("show") + "[[database]]\nnumber = 1\ncache_bytes_max = '128kb'\n")
         self.assertRegex(self.topology("plan", str(changed)), r"evicts about [23]\d\d\.\d KiB")
@@ -58,15 +61,18 @@ class Settings(DatabaseTest):
             replies = write(self.cluster, [("SELECT", 1), *(("GET", f"page:{n}") for n in range(400))])
             gone = replies.count(None)
             client.call("SELECT", 1)
-            for line in ("maxmemory:131072", "maxmemory_policy:allkeys-lrm", f"evicted_keys:{gone}",
+            for line in ("maxmemory:131072", "maxmemory_policy:allkeys-lru", f"evicted_keys:{gone}",
                          f"keyspace_hits:{400 - gone}", f"keyspace_misses:{gone}"):
                 self.assertIn(line, client.call("INFO").decode().split())
             self.assertEqual(client.call("CONFIG", "GET", "maxmemory"), [b"maxmemory", b"131072"])
             self.assertIn("atoll topology database 1", str(client.call("CONFIG", "SET", "maxmemory", "1gb")))
             self.assertEqual(self.cluster.metrics("eu-1")['atoll_evicted_keys_total{database="1"}'], gone)
             self.assertRegex(self.cluster.atoll("status"), rf"1 +cache .* 128.0 KiB +{gone} +\d+ %")
-            client.call("SET", "huge", os.urandom(200_000))
-        wait_until("the oversized key is reported", lambda: "alone exceeded" in self.cluster.atoll("status"))
+            self.assertRegex(str(client.call("SET", "huge", os.urandom(200_000))), "OOM .*'huge'")
+            client.call("SET", "large", os.urandom(100_000))
+        wait_until("the refusal is reported", lambda: "refused writes with OOM" in self.cluster.atoll("status"))
+        self.topology("database", "1", "--cache", "64kb", "--yes")
+        wait_until("the oversized key is reported", lambda: "limit for one key" in self.cluster.atoll("status"))
         self.cluster.kill("eu-1")
         self.cluster.start("eu-1")
         self.assertEqual(self.database(3)["cache_bytes_max"], 3 << 29)
@@ -103,7 +109,10 @@ class Settings(DatabaseTest):
         server = self.redis("--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lru")
         server.run(*entries(15, 400))
         self.assertIn("database 15 --cache 64MiB", self.imported(server.url, "--dry-run"))
+        server.run(("CONFIG", "SET", "maxmemory-policy", "volatile-ttl"))
+        self.assertIn("database 15 --cache 64MiB --evict volatile", self.imported(server.url, "--dry-run"))
         self.topology("database", "15", "--cache", "64kb")
+        self.assertIn("database 15 --cache 64KiB --evict volatile", self.imported(server.url, "--dry-run"))
         self.assertIn("count as evicted", self.imported(server.url))
         follower = self.follow(server.url, "--yes")
         follower.catch_up()
@@ -175,6 +184,24 @@ class Upgrade(DatabaseTest):
         self.cluster.program = ATOLL
         self.assertIn("too old to know the settings of databases", refused.stderr)
         wait_until("the cache has shrunk", lambda: 0 < (self.database(1)["bytes"] or 0) <= 64 << 10)
+
+    def test_the_eviction_policy_waits_for_all_nodes_and_older_commands_keep_it(self) -> None:
+        old = os.environ.get("ATOLL_RELEASE_0_7") or build_release(RELEASE_0_7)
+        self.begin("--cache", "1=1mb", regions="eu,us", program=old)
+        earlier = Path(self.cluster.root) / "earlier.toml"
+        earlier.write_text(Path(self.cluster.topology).read_text())
+        self.cluster.program = ATOLL
+        for node in self.cluster.names():
+            self.assertIn("us-1: older versions", self.topology("database", "1", "--evict", "volatile", fails=True))
+            self.cluster.kill(node)
+            self.cluster.start(node)
+        self.topology("database", "1", "--evict", "volatile")
+        self.cluster.program = old
+        self.cluster.run("set", "after", "1", "-t", str(earlier))
+        refused = self.cluster.run("topology", "feed", "1", "-t", str(earlier), check=False)
+        self.cluster.program = ATOLL
+        self.assertIn("too old to know the settings of databases", refused.stderr)
+        self.assertEqual(self.database(1)["policy"], "volatile-lru")
 
 
 if __name__ == "__main__":

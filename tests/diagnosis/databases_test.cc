@@ -33,6 +33,8 @@ TEST_CASE("databases: each finding has a remedy, and ends by itself", "[diagnosi
   CHECK_THAT(find("over_limit_ms", 60'000).at(0), Catch::Contains("above its limit") && remedy);
   CHECK_THAT(find("oversized_age_ms", 0).at(0), Catch::Contains("1.0 MiB") && remedy);
   CHECK_THAT(find("fences_dropped_age_ms", 0).at(0), Catch::Contains("may be undone") && remedy);
+  CHECK_THAT(find("refused_age_ms", 0).at(0), Catch::Contains("OOM") && remedy);
+  CHECK(find("refused_age_ms", 600'000).empty());
   CHECK(find("over_limit_ms", 59'000).empty());
   CHECK(find("oversized_age_ms", 600'000).empty());
   CHECK(find("fences_dropped_age_ms", 600'000).empty());

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Checks the pace of cleanup, removals between full regions, and eviction (rules 104 to 106)."""
+"""Checks the pace of cleanup, removals between full regions, eviction, and the expiry index (rules 104 to 106, 112)."""
 
 import sys
-from typing import Iterator, NamedTuple, Tuple
+from typing import FrozenSet, Iterator, NamedTuple, Tuple
 
 from state_graph import Graph, report, require
 
@@ -14,6 +14,10 @@ MUTATIONS = {
     "a region answers before its time is logged": "full",
     "only timers evict": "cache",
     "eviction goes on during a sweep": "cache",
+    "each partition keeps to its share": "pool",
+    "a key may outgrow its pool": "pool",
+    "the walk spares every key that has rows": "index",
+    "the walk erases an early entry without a new one": "index",
 }
 WRITES_MAX, SHARE, LARGE = 4, 10, 4
 
@@ -84,15 +88,56 @@ def cache_moves(state: Cache, mutation: str) -> Iterator[Tuple[str, Cache]]:
         yield "write", before._replace(live=before.live + 1)
 
 
+class Pool(NamedTuple):
+    """A client keeps adding to one key. Older keys lie in the pool's second partition."""
+    key: int = 0
+    acknowledged: int = 0
+    others: int = SHARE
+
+
+def pool_moves(state: Pool, mutation: str) -> Iterator[Tuple[str, Pool]]:
+    require(state.key == state.acknowledged, "a key is evicted while it is written")
+    if mutation == "each partition keeps to its share" and state.key > SHARE:
+        yield "evict", state._replace(key=0)
+    elif state.key + state.others > 2 * SHARE:
+        yield "evict", state._replace(others=state.others - 1) if state.others else state._replace(key=0)
+    else:
+        yield "write another key", state._replace(others=state.others + 1)
+        if state.key < 2 * SHARE or mutation == "a key may outgrow its pool":
+            yield "add", state._replace(key=state.key + 1, acknowledged=state.acknowledged + 1)
+
+
+class Index(NamedTuple):
+    """One key and its entries in the expiry index. The expiry time 0 stands for an absent key."""
+    expires: int = 0
+    entries: FrozenSet[int] = frozenset()
+
+
+def index_moves(state: Index, mutation: str) -> Iterator[Tuple[str, Index]]:
+    require(not state.expires or any(at <= state.expires for at in state.entries), "a key would never be removed")
+    yield "delete", state._replace(expires=0)
+    for at in (1, 2, 3):
+        yield f"set {at}", Index(at, state.entries | {at} if not state.expires or at < state.expires else state.entries)
+    for at in state.entries:
+        if not state.expires or mutation != "the walk spares every key that has rows":
+            moves = state.expires and mutation != "the walk erases an early entry without a new one"
+            yield f"walk {at}", state._replace(entries=state.entries - {at} | ({state.expires} if moves else set()))
+
+
 def check(scenario: str, mutation: str) -> None:
     if scenario == "pace":
         Graph(Pace(), lambda state: pace_moves(state, mutation))
     elif scenario == "cache":
         Graph(Cache(), lambda state: cache_moves(state, mutation))
+    elif scenario == "pool":
+        Graph(Pool(), lambda state: pool_moves(state, mutation))
+    elif scenario == "index":
+        Graph(Index(), lambda state: index_moves(state, mutation)).require_progress(
+            lambda state: state.entries <= {state.expires}, ("walk",))
     else:
         Graph(Full(), lambda state: full_moves(state, mutation)).require_progress(
             lambda state: state.removed or state.extended, ("tick", "log", "answer", "remove"))
 
 
 if __name__ == "__main__":
-    sys.exit(report(check, ["pace", "full", "cache"], MUTATIONS))
+    sys.exit(report(check, ["pace", "full", "cache", "pool", "index"], MUTATIONS))

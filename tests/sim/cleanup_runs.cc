@@ -137,12 +137,28 @@ void full_regions_recover(uint64_t seed, uint32_t nodes) {
 
 constexpr uint64_t kCacheBytes = 256U << 10;
 
-// Database 0 is a cache, and shares its only partition with database 1.
+// Database 0 is a cache, and shares a partition with database 1.
 class EvictionStage : public CleanupStage {
  public:
-  EvictionStage(uint64_t seed, uint32_t regions, uint32_t nodes)
-      : CleanupStage(with_cache(seed, regions, nodes)) {}
+  EvictionStage(uint64_t seed, uint32_t regions, uint32_t nodes, uint32_t partitions = 1,
+                bool is_volatile = false)
+      : CleanupStage(with_cache(seed, regions, nodes, partitions, is_volatile)) {}
 
+  // Returns false if the cache has refused the write for lack of room.
+  bool try_write(region::Request&& write) {
+    const auto answer = std::make_shared<std::optional<region::Response>>();
+    world.request(0, std::move(write), [answer](const region::Response* response) {
+      if (response != nullptr) *answer = *response;
+    });
+    world.run_until([&] { return answer->has_value(); }, Duration::seconds(10), Duration::millis(1));
+    const region::Response response = answer->value_or(region::Response{.outcome = region::Outcome::unknown});
+    expect(response.outcome == region::Outcome::done || response.cause == cause::kOutOfMemory,
+           "a write has failed");
+    return response.outcome == region::Outcome::done;
+  }
+  bool has(uint32_t machine, const Bytes& key) {
+    return call(machine, {.op = Op::get, .key = key, .by_user = true}).found;
+  }
   uint64_t percent(uint32_t machine) { return 100 * cache_bytes(machine) / kCacheBytes; }
   uint64_t cache_bytes(uint32_t machine) { return status(machine)["databases"][0]["bytes"].get<uint64_t>(); }
   void expect_size(uint32_t machine, uint64_t percent_min) {
@@ -150,20 +166,21 @@ class EvictionStage : public CleanupStage {
     expect(found >= percent_min && found <= 110,
            "the cache has " + std::to_string(found) + " % of its limit");
   }
-  void fill(const std::vector<uint32_t>& writers, int turns) {
+  void fill(const std::vector<uint32_t>& writers, int turns, uint64_t ttl_ms = 0) {
     while (turns-- > 0) {
-      for (const uint32_t machine : writers) write_pages(machine, 4, 0, 1'000);
+      for (const uint32_t machine : writers) write_pages(machine, 4, ttl_ms, 1'000);
       world.run_for(Duration::millis(2));
     }
   }
 
  private:
-  static WorldOptions with_cache(uint64_t seed, uint32_t regions, uint32_t nodes) {
+  static WorldOptions with_cache(uint64_t seed, uint32_t regions, uint32_t nodes, uint32_t partitions,
+                                 bool is_volatile) {
     WorldOptions out = options(seed, regions, nodes);
-    out.partitions = 1;
+    out.partitions = partitions;
     out.by_slots = true;
     out.clears.at_once_max = 100;
-    out.databases = {{0, kCacheBytes, true}};
+    out.databases = {{0, kCacheBytes, true, is_volatile}};
     return out;
   }
 };
@@ -214,6 +231,83 @@ void large_key_is_evicted(uint64_t seed) {
   expect(s.world.rows_stored(0) == 3, "the cache has not evicted exactly its oldest key");
 }
 
+// A set grows in a full cache, far beyond its partition's share.
+void growing_key_stays_whole(uint64_t seed) {
+  EvictionStage s(seed, 1, 1, 4);
+  s.fill({0}, 100);
+  int64_t members = 0;
+  for (bool has_room = true; has_room;) {
+    region::Request add = s.request(Op::sadd, Bytes("ranking"));
+    while (add.args.size() < 20) add.args.push_back(s.page(static_cast<size_t>(members) + add.args.size()));
+    has_room = s.try_write(std::move(add));
+    members += has_room ? 20 : 0;
+    s.world.run_for(Duration::millis(20));
+    expect(s.call(0, s.request(Op::scard, Bytes("ranking"))).number == members, "a growing key is evicted");
+  }
+  s.world.run_for(Duration::seconds(1));
+  s.expect_size(0, 90);
+  expect(members > 2'500, "a key is refused at " + std::to_string(members) + " members");
+}
+
+void volatile_cache_spares_keys(uint64_t seed) {
+  EvictionStage s(seed, 1, 1, 4, true);
+  const auto tag = [](size_t number) { return "tag:" + std::to_string(number); };
+  // The rows of another database hide the keys with a TTL from most samples.
+  for (size_t i = 0; i < 2'000; ++i) s.call(0, s.request(Op::set, Key(s.page(i), 1), 0, 10));
+  size_t tags = 0;
+  while (s.try_write(s.request(Op::set, tag(tags), 0, 1'000))) {
+    s.fill({0}, 1, 3'600'000);
+    expect(++tags < 300, "the keys without a TTL outgrow the cache");
+  }
+  s.expect_size(0, 100);
+  expect(tags > 230, "a write is refused although keys with a TTL are left");
+  for (size_t i = 0; i < tags; ++i) expect(s.has(0, tag(i)), "a key without a TTL is evicted");
+  for (size_t i = 0; i < 50; ++i) s.call(0, s.request(Op::expire, tag(i), 3'600'000));
+  s.world.run_for(Duration::seconds(1));
+  expect(s.try_write(s.request(Op::set, tag(tags), 0, 1'000)), "the cache stays full of keys with a TTL");
+}
+
+void reads_of_follower_count(uint64_t seed) {
+  EvictionStage s(seed, 1, 3);
+  const uint32_t follower = (s.set(0, "menu", "value") + 1) % 3;
+  for (int turn = 0; turn < 200; ++turn) {
+    s.fill({0}, 2);
+    s.world.run_for(Duration::millis(20));
+    expect(s.has(follower, "menu"), "a key is evicted although a follower reads it often");
+  }
+  expect(s.total("evicted") > 1'000, "the cache has not turned over");
+}
+
+// A counter has no timestamp, so only its uses keep it. The second region evicts too, and spares the
+// counters.
+void writes_of_other_region_count(uint64_t seed) {
+  EvictionStage s(seed, 2, 1);
+  for (int64_t turn = 1; turn <= 200; ++turn) {
+    s.fill({0}, 1);
+    for (const char* key : {"hits:a", "hits:b", "hits:c", "hits:d", "hits:e", "hits:f"})
+      expect(s.call(1, {.op = Op::add, .key = Bytes(key), .amount = 1}).value == std::to_string(turn),
+             "a counter is evicted although another region increments it often");
+    s.world.run_for(Duration::millis(50));
+  }
+  expect(s.status(0)["evicted"] > 100, "the first region has not evicted");
+}
+
+void stale_deadlines_are_erased(uint64_t seed) {
+  CleanupStage s(seed, 1, 3);
+  constexpr size_t kKept = 100;
+  s.write_pages(0, 5 * kKept, 60'000, 10);
+  s.world.run_for(Duration::seconds(1));
+  for (size_t i = kKept; i < 5 * kKept; ++i) s.call(0, s.request(Op::del, s.page(i)));
+  for (size_t i = 0; i < 2 * kKept; ++i) {
+    s.call(0, s.request(Op::del, s.page(0)));
+    s.call(0, s.request(Op::set, s.page(0), 60'000, 10));
+  }
+  s.world.run_for(Duration::seconds(20));
+  for (uint32_t i = 0; i < 3; ++i)
+    expect(s.world.expiry_entries(i) <= kKept, "deleted keys keep their entries in the expiry index");
+  expect(s.wait([&s] { return s.world.rows_stored(0) == 0; }), "expired keys stay");
+}
+
 struct CleanupRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -225,6 +319,11 @@ constexpr std::array kCleanupRuns{
     CleanupRun{"cleanup: small cache", cache_beside_large_database},
     CleanupRun{"cleanup: cache across a cut", cache_across_cut},
     CleanupRun{"cleanup: large victim", large_key_is_evicted},
+    CleanupRun{"cleanup: growing key", growing_key_stays_whole},
+    CleanupRun{"cleanup: volatile cache", volatile_cache_spares_keys},
+    CleanupRun{"cleanup: follower reads", reads_of_follower_count},
+    CleanupRun{"cleanup: remote writes", writes_of_other_region_count},
+    CleanupRun{"cleanup: stale deadlines", stale_deadlines_are_erased},
     CleanupRun{"cleanup: full node", [](uint64_t seed) { full_region_recovers(seed, 1); }},
     CleanupRun{"cleanup: full region", [](uint64_t seed) { full_region_recovers(seed, 3); }},
     CleanupRun{"cleanup: full follower", full_follower_recovers},

@@ -319,7 +319,6 @@ class FenceStory {
 
   void expect_clean(uint32_t machine) {
     std::map<uint8_t, uint64_t> stored;
-    std::map<PartitionId, uint64_t> cached;
     std::set<Bytes> long_keys;
     uint64_t fenced = 0;
     const bool is_intact = world_.walk_rows(machine, [&](BytesView row_key, BytesView row) {
@@ -331,7 +330,6 @@ class FenceStory {
       if (bytes > 0 && crdt::is_of_long_key(row_key) && long_keys.emplace(parts->prefix).second)
         bytes += crdt::size_in_fingerprint(parts->key.bytes());
       stored[parts->key.database()] += bytes;
-      if (parts->key.database() == kCacheDatabase) cached[parts->place.partition] += bytes;
       if (parts->name == crdt::string_row() && crdt::is_fenced(row)) ++fenced;
     });
     if (!is_intact) return;
@@ -345,9 +343,12 @@ class FenceStory {
         std::ranges::none_of(world_.revision().out, &topology::OutNode::by_hand))
       expect(fenced == 0 && status.at("fenced_keys") == 0,
              has(fenced) + " keys with fences, and reports " + status.at("fenced_keys").dump());
-    for (const auto& [partition, bytes] : cached)
-      expect(bytes <= world_.revision().file.cache_share(kCacheDatabase),
-             has(bytes) + " bytes in a cache's share");
+    // The pools of the nodes add up to the size of the cache, but overlap while a preferred node does not
+    // lead.
+    const topology::Topology& file = world_.revision().file;
+    const uint64_t size = file.cache_bytes_max(kCacheDatabase),
+                   overlap = (size - file.cache_share(kCacheDatabase)) / 2;
+    expect(stored[kCacheDatabase] <= size + overlap, has(stored[kCacheDatabase]) + " bytes in a cache");
     for (const auto& database : status.at("databases"))
       if (const uint8_t number = database.at("number");
           number == kSessionDatabase || number == kCacheDatabase)

@@ -253,6 +253,7 @@ class World {
   std::function<void(uint32_t machine)> on_woken;
   // Counts the rows of all its partitions.
   size_t rows_stored(uint32_t machine);
+  size_t expiry_entries(uint32_t machine);
   // Visits the rows of all its partitions. Returns false if one of them is damaged.
   bool walk_rows(uint32_t machine, const std::function<void(BytesView row_key, BytesView row)>& visit);
   bool has_vote(uint32_t machine);

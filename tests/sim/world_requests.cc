@@ -54,6 +54,13 @@ size_t World::rows_stored(uint32_t i) {
   return out;
 }
 
+size_t World::expiry_entries(uint32_t i) {
+  size_t count = 0;
+  machines_[i].process->store.walk_meta("d", "e", [&count](BytesView, BytesView) { return ++count > 0; });
+  end_turn(i, kNotCounted, 0);
+  return count;
+}
+
 bool World::walk_rows(uint32_t i, const std::function<void(BytesView, BytesView)>& visit) {
   const Bytes end = crdt::partition_end(PartitionId{static_cast<uint16_t>(options_.partitions - 1)});
   const bool is_intact = machines_[i].process->store.walk({}, end, [&](BytesView row_key, BytesView row) {

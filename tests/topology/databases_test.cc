@@ -60,6 +60,8 @@ TEST_CASE("databases: a wrong section is refused with its cause", "[topology]") 
       {"number = 1\ncache_bytes_max = true", "a size such as"},
       {"number = 1\ncache_bytes_max = '2 gigs'", "units"},
       {"number = 1\ncache_bytes_max = '2gb'\ndeletes_win = false", "always win"},
+      {"number = 1\ncache_bytes_max = '2gb'\nevict = 'lfu'", "only keys with a TTL"},
+      {"number = 1\ndeletes_win = true\nevict = 'volatile'", "without cache_bytes_max"},
       {"number = 1\ndeletes_win = true\n[[database]]\nnumber = 1", "second time"}};
   for (const auto& [lines, cause] : causes)
     CHECK_THAT(with_database(lines).error().message, Catch::Contains(cause));
@@ -81,6 +83,19 @@ TEST_CASE("databases: an older program that skips the settings is told from an o
     CHECK(drops_databases_unknowingly(now, apply(skipped, 0)) == (size != 0));
     CHECK_FALSE(drops_databases_unknowingly(now, apply(now, 0)));
   }
+}
+
+TEST_CASE("databases: the eviction policy is written only if set, and no older program drops it",
+          "[topology]") {
+  const Topology all = *with_database("number = 1\ncache_bytes_max = '2gb'\nevict = 'allkeys'");
+  const Revision now{*with_database("number = 1\ncache_bytes_max = '2gb'\nevict = 'volatile'")};
+  CHECK_THAT(format(all), !Catch::Contains("evict"));
+  CHECK(parse(format(now.file), "again.toml")->spares_keys_without_ttl(1));
+  Revision next{all};
+  next.number = now.number + 1;
+  CHECK(drops_databases_unknowingly(now, next));
+  note_replaced(now.file, next);
+  CHECK_FALSE(drops_databases_unknowingly(now, next));
 }
 
 }  // namespace

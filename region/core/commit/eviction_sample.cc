@@ -5,11 +5,12 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/rows/outline.h"
+#include "region/core/commit/cache_room.h"
 
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kSampledKeys = 8, kSampledRowsOfKey = 8, kSampleSteps = 512;
+constexpr size_t kSampledRowsOfKey = 8, kSampledEntries = 64;
 constexpr size_t kWrittenKeyBytesMax = 64U << 10;
 
 // Sums up the size and the times of the first rows of a key.
@@ -17,7 +18,7 @@ struct SampledKey {
   Bytes prefix;
   uint64_t hash = 0, written_ms = 0, until_ms = 0, bytes = 0;
   size_t rows = 0;
-  bool may_hold_data = false, may_have_values = false;
+  bool may_hold_data = false, may_have_values = false, may_have_ttl = false;
 
   void add(const crdt::RowName& name, BytesView row_key, BytesView stored) {
     Bytes buffer;
@@ -29,8 +30,10 @@ struct SampledKey {
     bytes += row_key.size() + stored.size();
     if (name.tag == crdt::RowTag::journal || crdt::is_summary(stored)) {
       may_hold_data = true;
+      may_have_ttl = may_have_ttl || name.tag != crdt::RowTag::journal;
       return;
     }
+    may_have_ttl = may_have_ttl || crdt::is_dated(stored);
     const crdt::Row row = crdt::decode_stored(name, stored);
     may_hold_data = may_hold_data || !row.live.empty() || !row.hidden.empty() || !row.timers.empty();
     may_have_values = may_have_values || !row.live.empty();
@@ -50,76 +53,108 @@ struct SampledKey {
   }
 };
 
-// Adds keys from `cursor` on, up to the first key with many rows. Returns the next cursor, which is empty at
-// the partition's end.
-Bytes sample_keys(Partition& partition, uint8_t database, BytesView cursor, size_t& steps_left,
-                  std::vector<SampledKey>& out) {
-  Bytes next;
-  SampledKey key;
-  const auto visit = [&](BytesView row_key, BytesView stored) {
-    const std::optional<crdt::RowKeyParts> row = crdt::parse_row_key(row_key);
-    if (!row) return true;
-    if (row->prefix != key.prefix) {
-      if (key.may_hold_data) out.push_back(key);
-      key = {Bytes(row->prefix), row->place.hash};
-      if (out.size() == kSampledKeys) next = key.prefix;
+// Collects the keys of one cache from the rows of one partition.
+struct KeyCollector {
+  Partition& partition;
+  uint8_t database;
+  bool needs_ttl;
+  size_t wanted;
+  std::vector<SampledKey> keys = {};
+
+  bool is_complete() const { return keys.size() >= wanted; }
+  void keep(SampledKey& key) {
+    if (key.may_hold_data && (!needs_ttl || key.may_have_ttl || !key.may_have_values))
+      keys.push_back(std::move(key));
+  }
+
+  // Adds keys from `cursor` on, up to the first key with many rows. Returns the next cursor, which is empty
+  // at `end`.
+  Bytes add_keys(BytesView cursor, BytesView end, size_t& steps_left) {
+    Bytes next;
+    SampledKey key;
+    const auto visit = [&](BytesView row_key, BytesView stored) {
+      const std::optional<crdt::RowKeyParts> row = crdt::parse_row_key(row_key);
+      if (!row) return true;
+      if (row->prefix != key.prefix) {
+        keep(key);
+        key = {Bytes(row->prefix), row->place.hash};
+        if (is_complete()) next = key.prefix;
+      }
+      if (!next.empty()) return false;
+      const bool is_cached = row->key.database() == database || canary("eviction_takes_any_database");
+      if (++key.rows <= kSampledRowsOfKey) {
+        if (is_cached) key.add(row->name, row_key, stored);
+        return true;
+      }
+      if (is_cached) key.extrapolate(partition.data(), row->name.tag);
+      next = crdt::key_end(key.prefix);
+      return false;
+    };
+    storage::Steps steps{steps_left, {}};
+    partition.rows().walk(cursor, end, std::cref(visit), steps, storage::Detail::summaries);
+    steps_left = steps.stopped_at.empty() ? steps.left : 0;
+    keep(key);
+    return next.empty() ? steps.stopped_at : next;
+  }
+
+  void add_key(BytesView prefix) {
+    size_t steps = EvictionSample::kRowsMax;
+    add_keys(prefix, crdt::key_end(prefix), steps);
+  }
+
+  // Adds the keys of the expiry index behind `cursor`. Returns the next cursor, which is empty at the end.
+  Bytes add_expiring_keys(const DeadlineIndex& index, BytesView cursor) {
+    std::vector<DeadlineIndex::Due> entries = index.behind(partition.id, cursor, kSampledEntries);
+    for (DeadlineIndex::Due& entry : entries) {
+      if (crdt::key_in(entry.prefix).database() == database) add_key(entry.prefix);
+      if (is_complete()) return std::move(entry.name);
     }
-    if (!next.empty()) return false;
-    const bool is_cached = row->key.database() == database || canary("eviction_takes_any_database");
-    if (++key.rows <= kSampledRowsOfKey) {
-      if (is_cached) key.add(row->name, row_key, stored);
-      return true;
-    }
-    if (is_cached) key.extrapolate(partition.data(), row->name.tag);
-    next = crdt::key_end(key.prefix);
-    return false;
-  };
-  storage::Steps steps{steps_left, {}};
-  partition.rows().walk(cursor, crdt::partition_end(partition.id), std::cref(visit), steps,
-                        storage::Detail::summaries);
-  steps_left = steps.stopped_at.empty() ? steps.left : 0;
-  if (key.may_hold_data) out.push_back(std::move(key));
-  return next.empty() ? steps.stopped_at : next;
-}
+    return entries.size() == kSampledEntries ? std::move(entries.back().name) : Bytes();
+  }
+};
 }  // namespace
 
-std::vector<EvictionSample::Candidate> EvictionSample::take(const Term& term, uint8_t database) {
-  std::vector<SampledKey> keys;
-  const uint64_t last_round = rounds_ + 1;
-  for (size_t steps = kSampleSteps; steps > 0 && keys.size() < kSampledKeys && rounds_ <= last_round;) {
-    if (cursor_.empty()) cursor_ = crdt::partition_begin(term.partition.id);
-    cursor_ = sample_keys(term.partition, database, cursor_, steps, keys);
-    if (cursor_.empty()) ++rounds_;
+EvictionSample::Progress EvictionSample::add_to(std::vector<Candidate>& sample, const Term& term,
+                                                uint8_t database) {
+  Partition& partition = term.partition;
+  const DeadlineIndex& index = term.node.held.deadlines;
+  KeyCollector found{partition, database, is_volatile_cache(term, database), kKeys - sample.size()};
+  if (found.needs_ttl && index.first_of(partition.id) == crdt::kNever) return {.has_ended = true};
+  size_t steps = kRowsMax;
+  const Bytes end = crdt::partition_end(partition.id);
+  if (cursor_.empty()) cursor_ = crdt::partition_begin(partition.id);
+  while (!cursor_.empty() && steps > 0 && !found.is_complete()) cursor_ = found.add_keys(cursor_, end, steps);
+  is_sparse_ = steps == 0 && !found.is_complete();
+  if (is_sparse_ && found.needs_ttl) index_cursor_ = found.add_expiring_keys(index, index_cursor_);
+  for (; is_sparse_ && sample.empty() && found.keys.empty() && !written_.empty(); written_.pop_front()) {
+    written_bytes_ -= written_.front().size();
+    found.add_key(written_.front());
   }
-  is_sparse_ = keys.size() < kSampledKeys;
-  const uint64_t now_ms = term.node.data_time_ms(), share = term.node.topology.cache_share(database);
+  const uint64_t now_ms = term.node.data_time_ms();
   uint64_t oldest_ms = now_ms;
-  std::vector<Candidate> out;
-  for (SampledKey& key : keys) {
-    uint64_t used_ms = std::max(key.written_ms, term.work.recent_uses.last_ms(key.hash));
+  for (SampledKey& key : found.keys) {
+    uint64_t used_ms =
+        std::max(key.written_ms, term.work.recent_uses.last_ms(use_hash_of(key.hash, database)));
     // The hash ranks a key without a timestamp, so that all regions tend to evict the same keys.
     if (used_ms == 0)
       used_ms = now_ms - std::min(now_ms, usual_age_ms_ * (key.hash % 256) / 224);
     else
       oldest_ms = std::min(oldest_ms, used_ms);
-    const bool goes_first = !key.may_have_values || key.until_ms <= now_ms || key.bytes > share;
-    out.push_back({std::move(key.prefix), goes_first ? 0 : used_ms, key.bytes});
+    const bool goes_first = !key.may_have_values || key.until_ms <= now_ms;
+    sample.push_back(
+        {std::move(key.prefix), goes_first ? 0 : used_ms, key.bytes, key.rows > kSampledRowsOfKey});
   }
   if (oldest_ms < now_ms) usual_age_ms_ = now_ms - oldest_ms;
-  std::ranges::stable_sort(out, {}, &Candidate::used_ms);
-  if (out.empty() && !written_.empty()) {
-    written_bytes_ -= written_.front().size();
-    out.push_back({std::move(written_.front())});
-    written_.pop_front();
-  }
-  return out;
+  return {kRowsMax - steps, cursor_.empty()};
 }
 
 void EvictionSample::note_write(const Term& term, KeyView key) {
   const crdt::Replica& data = term.partition.data();
   uint64_t all_bytes = 0;
   for (uint8_t i = 0; is_sparse_ && i < kDatabases; ++i) all_bytes += data.database_bytes(i).value_or(0);
-  if (all_bytes <= 2 * term.node.topology.cache_share(key.database())) return;
+  if (all_bytes <= 2 * std::max(term.node.topology.cache_share(key.database()),
+                                data.database_bytes(key.database()).value_or(0)))
+    return;
   written_bytes_ +=
       written_.emplace_back(crdt::key_prefix(data.placement().place_in(data.partition(), key), key)).size();
   for (; written_bytes_ > kWrittenKeyBytesMax; written_.pop_front())

@@ -1,10 +1,9 @@
 #pragma once
-// Chooses the next key that a cache evicts from one partition (rule 106 of
+// Finds the keys of one partition that its cache may evict next (rule 106 of
 // docs/internals/replication/caches.md). Rows lie in hash order, so neighbouring keys are a random sample.
 
 #include <cstdint>
 #include <deque>
-#include <optional>
 #include <vector>
 
 #include "region/core/quorum/term.h"
@@ -13,24 +12,29 @@ namespace atolldb::region {
 
 class EvictionSample {
  public:
+  // A sample is complete with kKeys candidates. One call of add_to() passes at most kRowsMax rows.
+  static constexpr size_t kKeys = 8, kRowsMax = 256;
+
   struct Candidate {
     Bytes prefix;
     uint64_t used_ms = 0;  // Lower times go first.
     uint64_t bytes = 0;    // This is an estimate for a collection.
+    bool has_many_rows = false;
+  };
+  struct Progress {
+    size_t rows = 0;
+    bool has_ended = false;  // The next call begins with the partition's first key again.
   };
 
-  // Passes a bounded number of rows, and returns the keys found, with the best victim first.
-  std::vector<Candidate> take(const Term& term, uint8_t database);
-  // Counts how often the samples have reached the partition's end.
-  uint64_t rounds() const { return rounds_; }
+  // Adds the partition's next keys until the sample is complete.
+  Progress add_to(std::vector<Candidate>& sample, const Term& term, uint8_t database);
   // Keeps the key as a candidate for samples that find only the rows of other databases.
   void note_write(const Term& term, KeyView key);
 
  private:
-  Bytes cursor_;
-  uint64_t rounds_ = 0;
+  Bytes cursor_, index_cursor_;
   uint64_t usual_age_ms_ = 60'000;  // This is the age of the oldest key in the latest sample with timestamps.
-  bool is_sparse_ = true;           // The latest sample was incomplete.
+  bool is_sparse_ = true;           // The latest call has passed kRowsMax rows.
   std::deque<Bytes> written_;
   size_t written_bytes_ = 0;
 };

@@ -5,17 +5,14 @@
 #include "crdt/base/canary.h"
 #include "crdt/replica/extent_layers.h"
 #include "crdt/replica/key_state.h"
+#include "region/core/commit/cache_room.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/replica/origin.h"
-#include "region/request/request_own_keys.h"
 
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kEvictionsOfCall = 1'024;
 constexpr size_t kEvictedRowsMax = 20'000, kEvictedRowsOfPortion = 1'000;
-constexpr uint64_t kWritesEvictFromPercent = 105;
-constexpr Duration kEvictionTurn = Duration::seconds(1), kEvictionRest = Duration::millis(100);
 
 struct Eviction {
   std::optional<crdt::Delta> delta;
@@ -80,120 +77,52 @@ Eviction next_eviction(crdt::Replica& data, const Key& key, const Dot& dot, crdt
 }
 }  // namespace
 
-bool Evictions::may_evict(const Cache& cache) const {
+bool Evictions::may_evict() const {
   const Partition& partition = term_.partition;
   return term_.active && partition.highest() == term_.epoch && term_.may_enter() &&
          term_.has_few_uncommitted(2) && term_.node.region_serves() && term_.node.store.has_reserve() &&
-         !term_.is_damaged() && !partition.staging.is_merging() && !partition.data().is_half_merged() &&
-         term_.now() >= cache.rests_until;
+         !term_.is_damaged() && !partition.staging.is_merging() && !partition.data().is_half_merged();
 }
 
-// Returns the bytes above the share.
-uint64_t Evictions::note_growth(uint8_t database, Cache& cache) const {
-  const uint64_t bytes = bytes_of(database),
-                 excess = bytes - std::min(bytes, term_.node.topology.cache_share(database));
-  const uint64_t growth = bytes - std::min(bytes, cache.seen_bytes.value_or(bytes));
-  cache.seen_bytes = term_.partition.data().database_bytes(database);
-  cache.owed_bytes = std::min(cache.owed_bytes + growth + growth / 2, excess);
-  if (excess == 0)
-    cache.over_since.reset();
-  else if (!cache.over_since)
-    cache.over_since = term_.now();
-  return excess;
-}
-
-void Evictions::before_write(KeyView key) {
-  const uint8_t database = key.database();
-  const uint64_t share = term_.node.topology.cache_share(database);
-  if (share == 0) return;
-  term_.partition.note_use(key);
-  Cache& cache = caches_[database];
-  cache.written = term_.now();
-  size_t unearned = 0;
-  if (share + note_growth(database, cache) > share / 100 * kWritesEvictFromPercent &&
-      !canary("writes_outrun_eviction"))
-    shrink(database, cache, unearned);
-  cache.sample.note_write(term_, key);
-}
-
-// A region without writes of its own gives the evictions of other regions time to arrive. Otherwise several
-// regions would each free the same excess, with different keys.
-bool Evictions::step(size_t& unearned) {
-  const NodeState& node = term_.node;
-  bool goes_on = false;
-  for (const topology::DatabaseSettings& settings : node.topology.databases) {
-    const uint8_t database = settings.number;
-    if (settings.cache_bytes_max == 0 || bytes_of(database) == 0) continue;
-    Cache& cache = caches_[database];
-    if (note_growth(database, cache) == 0 && !cache.unfinished) continue;
-    const int64_t turn = 1 + raw(topology::position_in_file(node.topology, node.region));
-    if (node.has_other_regions() && !cache.unfinished && term_.now() > cache.written + kEvictionTurn &&
-        term_.now() < cache.over_since.value_or(term_.now()) + kEvictionTurn * turn) {
-      cache.owed_bytes = 0;
-      continue;
-    }
-    goes_on = goes_on || may_evict(cache);
-    shrink(database, cache, unearned);
-  }
-  return goes_on;
-}
-
-void Evictions::shrink(uint8_t database, Cache& cache, size_t& unearned) {
-  constexpr size_t kWorkOfVainSample = 64;
-  constexpr uint64_t kForgivenBytesMin = 64;
-  const uint64_t share = term_.node.topology.cache_share(database);
-  const StoreRows& rows = term_.partition.rows();
-  for (size_t work = 0;
-       work < kEvictionsOfCall && (cache.owed_bytes > 0 || unearned > 0) && may_evict(cache);) {
-    const uint64_t before = bytes_of(database), erased = rows.rows_erased();
-    if (before <= share && !cache.unfinished) break;
-    const Dot unused = term_.next_dot();
-    evict_next(database, cache);
-    const uint64_t freed = before - std::min(before, bytes_of(database));
-    const bool is_vain = freed == 0 && term_.next_dot() == unused;
-    const size_t cost =
-        (is_vain ? kWorkOfVainSample : 1) + (rows.rows_erased() - erased) / StoreRows::kRowsOfRemoval;
-    work += cost;
-    if (cache.owed_bytes == 0) unearned -= std::min(unearned, cost);
-    // A vain search lowers the debt too, so that it does not slow down all later writes.
-    cache.owed_bytes -=
-        std::min(cache.owed_bytes, is_vain ? std::max(cache.owed_bytes / 8, kForgivenBytesMin) : freed);
-  }
-  cache.seen_bytes = bytes_of(database);
-}
-
-void Evictions::evict_next(uint8_t database, Cache& cache) {
-  Partition& partition = term_.partition;
-  // The rows of a large deleted key still count, so erasing them takes the place of further evictions.
+bool Evictions::is_sweeping(uint8_t database) const {
   const auto is_cached = [database](const auto& sweep) {
     return crdt::key_in(sweep.first).database() == database;
   };
-  if (std::ranges::any_of(partition.data().sweeps().all(), is_cached) && !canary("eviction_ignores_sweep")) {
-    partition.sweep(term_.node.clears.rows_a_step);
-    return;
-  }
-  if (const std::optional<Key> key = std::exchange(cache.unfinished, std::nullopt);
-      key && evict(*key, cache, 0))
-    return;
-  if (bytes_of(database) <= term_.node.topology.cache_share(database)) return;
+  return std::ranges::any_of(term_.partition.data().sweeps().all(), is_cached) &&
+         !canary("eviction_ignores_sweep");
+}
+
+bool Evictions::is_erasing(uint8_t database) const {
+  const auto cache = caches_.find(database);
+  return is_sweeping(database) || (cache != caches_.end() && cache->second.unfinished);
+}
+
+bool Evictions::continue_erasing(uint8_t database) {
+  if (is_sweeping(database)) return term_.partition.sweep(term_.node.clears.rows_a_step);
+  Cache& cache = caches_[database];
+  const std::optional<Key> key = std::exchange(cache.unfinished, std::nullopt);
+  return key && !is_locked_(*key) && (cache.has_deleted || !is_spared(*key)) && evict(*key, cache, 0);
+}
+
+bool Evictions::is_spared(KeyView key) const {
+  if (!is_volatile_cache(term_, key.database())) return false;
+  term_.partition.tell_time();
+  const crdt::KeyState state(term_.partition.data(), key, crdt::KeyState::to_describe);
+  return state.type() != crdt::Type::none && state.deadline() == crdt::kNever;
+}
+
+Evictions::Outcome Evictions::evict(const EvictionSample::Candidate& candidate) {
+  const std::optional<Key> key = crdt::find_key(term_.partition.rows(), candidate.prefix);
+  if (!key || is_never_evicted(*key) || is_spared(*key)) return Outcome::kept;
+  if (is_locked_(*key)) return Outcome::busy;
+  Cache& cache = caches_[key->database()];
   cache.victim_bytes = 0;
   cache.has_deleted = false;
-  for (const EvictionSample::Candidate& candidate : cache.sample.take(term_, database)) {
-    const std::optional<Key> key = crdt::find_key(partition.rows(), candidate.prefix);
-    if (!key || !evict(*key, cache, candidate.bytes)) continue;
-    cache.fruitful_round = cache.sample.rounds();
-    return;
-  }
-  if (cache.sample.rounds() < cache.fruitful_round + 2) return;
-  cache.fruitful_round = cache.sample.rounds();
-  cache.rests_until = term_.now() + kEvictionRest;
+  return evict(*key, cache, candidate.bytes) ? Outcome::evicted : Outcome::kept;
 }
 
 // Commits one update, and returns false if the key has nothing that may go now.
 bool Evictions::evict(const Key& key, Cache& cache, uint64_t estimated_bytes) {
-  if (is_own(key) || is_transfer_claim(key) || (has_record_shape(key) && has_random_record_id(key)) ||
-      is_locked_(key))
-    return false;
   crdt::Replica& data = term_.partition.data();
   const Dot dot = term_.next_dot();
   const crdt::Hlc stamp = term_.next_stamp();
@@ -203,16 +132,16 @@ bool Evictions::evict(const Key& key, Cache& cache, uint64_t estimated_bytes) {
   if (!eviction.delta || term_.is_damaged()) return false;
   crdt::Delta& delta = *eviction.delta;
   const uint8_t database = key.database();
-  const uint64_t before = bytes_of(database), share = term_.node.topology.cache_share(database);
+  const uint64_t before = bytes_of(database), limit = term_.work.caches.of_database[database].key_bytes_max;
   const Result<Bytes> bytes = writes_.encode(delta);
   if (!bytes || committer_.commit({key, dot, {stamp, {}, *bytes}, &delta, true}) != Merged::merged)
     return false;
   const crdt::KeyRows rest(data, key);
-  const bool was_oversized = cache.victim_bytes > share;
+  const bool was_oversized = cache.victim_bytes > limit;
   cache.victim_bytes += data.sweeps().find(rest.prefix()) != nullptr
                             ? estimated_bytes
                             : before - std::min(before, bytes_of(database));
-  if (cache.victim_bytes > share && !was_oversized) ++term_.work.counted.evicted_oversized[database];
+  if (cache.victim_bytes > limit && !was_oversized) ++term_.work.counted.evicted_oversized[database];
   if (eviction.deletes_key) ++term_.work.counted.evicted[database];
   cache.has_deleted = cache.has_deleted || eviction.deletes_key;
   if (crdt::has_rows_from_items_on(data.rows(), rest.prefix())) cache.unfinished = key;

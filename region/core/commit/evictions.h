@@ -1,7 +1,7 @@
 #pragma once
-// Keeps each cache within its share of one partition, by ordinary deletes that wait for no other region (rule
-// 106 of docs/internals/replication/caches.md). The Coordinator owns this object. Every call does bounded
-// work.
+// Evicts the keys of one partition, by deletes that wait for no other region (rule 106 of
+// docs/internals/replication/caches.md). CacheEvictor chooses the keys. The Coordinator owns this object.
+// Every call does bounded work.
 
 #include <functional>
 #include <map>
@@ -18,32 +18,30 @@ class Evictions {
   Evictions(Term& term, WritePath& writes, Committer& committer, std::function<bool(KeyView)> is_locked)
       : term_(term), writes_(writes), committer_(committer), is_locked_(std::move(is_locked)) {}
 
-  // A client is about to write the key. If the background steps have fallen behind, the write pays for them.
-  void before_write(KeyView key);
-  // Takes a background step. It frees more than the caches have grown, and spends `unearned` evictions beyond
-  // that. Returns whether the partition may have changed.
-  bool step(size_t& unearned);
+  enum class Outcome : uint8_t { evicted, busy, kept };
+
+  bool may_evict() const;
+  EvictionSample& sample_of(uint8_t database) { return caches_[database].sample; }
+  // Commits the key's first update. Requires: may_evict().
+  Outcome evict(const EvictionSample::Candidate& candidate);
+  // Returns whether a deleted key of the database still has rows here.
+  bool is_erasing(uint8_t database) const;
+  // Erases some of those rows, and returns false if there was nothing to do. Requires: may_evict().
+  bool continue_erasing(uint8_t database);
 
  private:
   struct Cache {
     EvictionSample sample;
-    std::optional<uint64_t> seen_bytes;  // This was the size at the end of the previous call.
-    uint64_t owed_bytes = 0;
-    uint64_t fruitful_round = 0;    // A key was last evicted in this round of the samples.
     std::optional<Key> unfinished;  // This key needs further updates.
     uint64_t victim_bytes = 0;      // The updates so far have freed this much of that key.
     bool has_deleted = false;       // Its value is gone, and a new value must stay.
-    Instant written{INT64_MIN / 2}, rests_until{INT64_MIN};
-    std::optional<Instant> over_since;
   };
 
   uint64_t bytes_of(uint8_t database) const {
     return term_.partition.data().database_bytes(database).value_or(0);
   }
-  bool may_evict(const Cache& cache) const;
-  uint64_t note_growth(uint8_t database, Cache& cache) const;
-  void shrink(uint8_t database, Cache& cache, size_t& unearned);
-  void evict_next(uint8_t database, Cache& cache);
+  bool is_sweeping(uint8_t database) const;
+  bool is_spared(KeyView key) const;
   bool evict(const Key& key, Cache& cache, uint64_t estimated_bytes);
 
   Term& term_;

@@ -16,6 +16,7 @@
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/types/zsets/zsets.h"
+#include "region/core/commit/cache_room.h"
 #include "region/core/commit/follows_expiry.h"
 #include "region/core/commit/retries.h"
 #include "region/core/operations/conditions.h"
@@ -217,7 +218,10 @@ void WritePath::write(const Request& request, const ReplyTo& from, Instant deadl
               acked != Acked::by_quorum && weak_.is_closed(),
               std::move(earlier)};
   term_.partition.data().set_time(write.stamp.wall_ms());
-  if (!try_plain_set(write) && !try_plain_add(write) && !write_delta(write))
+  // The general path finds out whether the write changes anything, before it refuses the write.
+  const bool needs_check =
+      !node.topology.databases.empty() && may_lack_cache_room(term_, request.key, request.value.size());
+  if ((needs_check || (!try_plain_set(write) && !try_plain_add(write))) && !write_delta(write))
     refuse_for_room(request, from, deadline);
 }
 
@@ -322,6 +326,8 @@ bool WritePath::write_delta(Write& write) {
          "the write changes more than " + std::to_string(kPartsMax) + " rows of the key '" +
              printable_name(request.key.bytes()) +
              "', and nothing was done; DEL has no such limit if a quorum is up and all nodes are upgraded"});
+  if (request.op != Op::expire)
+    if (const Status fits = check_cache_room(term_, delta); !fits) return refuse(fits.error());
   // An election recognizes rivals by their contexts (rule 12), which an increment would otherwise lack.
   if (is_guarded(request) && delta.contexts.empty()) delta.contexts.push_back(partition.data().clock());
   const auto bytes = encode(delta);

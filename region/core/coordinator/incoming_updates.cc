@@ -5,8 +5,20 @@
 
 namespace atolldb::region {
 
+namespace {
+// The cleanup of other regions is no use of a key.
+void note_uses(Partition& partition, const Update& update) {
+  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
+  if (delta == nullptr) return partition.note_use(update.key);
+  if (crdt::only_removes(**delta) && !update.entry.pending()) return;
+  for (const auto& [key, parts] : (*delta)->sections()) partition.note_use(key);
+}
+}  // namespace
+
 Merged IncomingUpdates::commit(Update&& update) {
   update.ends_watches = !canary("watch_misses_arrivals");
+  if (!term_.node.topology.databases.empty() && !canary("cache_ignores_arrivals"))
+    note_uses(term_.partition, update);
   const Merged merged = committer_.commit(update);
   if (merged == Merged::merged && !update.entry.pending()) {
     arrivals_.add(term_.now(), update.dot, update.entry.delta.size());

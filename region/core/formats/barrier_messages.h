@@ -13,7 +13,12 @@ struct AskReadPoints {
   uint64_t token = 0;
   bool has_sessions = false;  // At least one of the reads belongs to a session (rule 18).
   std::vector<PartitionId> partitions;
-  [[gnu::flatten]] void fields(auto& io) { io(token, has_sessions, partitions); }
+  std::vector<uint64_t> used =
+      {};  // The sender has read the keys of caches that have these hashes (rule 106).
+  [[gnu::flatten]] void fields(auto& io) {
+    io(token, has_sessions, partitions);
+    io.behind(!used.empty(), used);
+  }
 };
 
 // Describes the state in which the coordinator would have read a partition.

@@ -89,6 +89,8 @@ enum class Feature : uint8_t {
   health = 17,           // Heartbeats carry the health of their sender (rule 109).
   node_watermarks = 17,  // Watermarks for sessions are raised once per node, and are logged (rule 110).
   slow_links = 17,       // Nodes report lasting delays, and a slow node hands its partitions over (rule 20).
+  volatile_caches = 17,  // A cache can spare its keys without a TTL (rule 106).
+  passed_uses = 17,      // Followers tell coordinators which keys of caches they have read (rule 106).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

@@ -395,6 +395,16 @@ bool Partition::store_rows() {
   return true;
 }
 
+void Partition::note_use_in_cache(KeyView key) {
+  if (node_.topology.cache_bytes_max(key.database()) == 0) return;
+  const uint64_t hash = use_hash_of(data_.placement().place_in(id, key).hash, key.database());
+  const uint64_t now_ms = node_.data_time_ms();
+  if (follows_another() && node_.compatibility.allows(Feature::passed_uses))
+    work_.recent_uses.note_for(promised().node, hash, now_ms);
+  else
+    work_.recent_uses.note(hash, now_ms);
+}
+
 void Partition::erase_all(storage::Batch& batch) {
   dirty_ = true;
   entered_deltas = {};

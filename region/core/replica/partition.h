@@ -223,11 +223,9 @@ class Partition {
   // Takes the next step of ConflictIndex::build().
   size_t index_conflicts(size_t rows_max);
 
-  // Records that a client reads or writes the key, if its database is a cache.
+  // Records that a command or a merge opens the key, if its database is a cache.
   void note_use(KeyView key) {
-    if (node_.topology.databases.empty()) return;
-    if (const uint64_t bytes = node_.topology.cache_bytes_max(key.database()); bytes != 0)
-      work_.recent_uses.note(data_.placement().place_in(id, key).hash, node_.data_time_ms(), bytes);
+    if (!node_.topology.databases.empty()) note_use_in_cache(key);
   }
 
   // -- Epochs
@@ -338,6 +336,7 @@ class Partition {
   }
 
  private:
+  void note_use_in_cache(KeyView key);
   bool is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const;
   bool follow_epoch(const Epoch& epoch, const crdt::Delta& delta);
   void index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch,

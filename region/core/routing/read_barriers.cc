@@ -153,8 +153,21 @@ void ReadBarriers::forward_line(uint64_t line) {
 }
 
 void ReadBarriers::send_open() {
-  for (const Barrier& barrier : open_) work_.out.send(barrier.node, barrier.question);
+  RecentUses::Unreported& unreported = work_.recent_uses.unreported();
+  for (Barrier& barrier : open_) {
+    if (const auto uses = unreported.find(barrier.node); uses != unreported.end())
+      barrier.question.used.swap(uses->second);
+    work_.out.send(barrier.node, barrier.question);
+    barrier.question.used.clear();
+  }
   sent_.splice(sent_.end(), open_);
+}
+
+// Sends the uses that no barrier has taken along. A question without a token gets no answer.
+void ReadBarriers::report_uses() {
+  for (auto& [node, hashes] : std::exchange(work_.recent_uses.unreported(), {}))
+    if (!hashes.empty() && node_.peers.up(node))
+      work_.out.send(node, AskReadPoints{0, false, {}, std::move(hashes)});
 }
 
 // -- The coordinators' side
@@ -163,6 +176,9 @@ void ReadBarriers::send_open() {
 void ReadBarriers::on_asked(NodeNumber from, uint32_t process, const AskReadPoints& asked) {
   const Peer& sender = *node_.peers.find(from);
   if (!sender.local) return;
+  if (!canary("cache_ignores_followers"))
+    for (const uint64_t hash : asked.used) work_.recent_uses.note(hash, node_.data_time_ms());
+  if (asked.token == 0) return;
   preload_for_points(partitions_, asked.partitions);
   answer_.token = asked.token;
   answer_.time_ms = node_.data_time_ms();
@@ -233,6 +249,7 @@ void ReadBarriers::on_connection_lost(NodeNumber node) {
 }
 
 void ReadBarriers::tick() {
+  report_uses();
   abandon([this](const Barrier& barrier) { return node_.now.monotonic >= barrier.deadline; });
 }
 
@@ -269,6 +286,7 @@ Response ReadBarriers::read_at_point(const KeyPlace& place, KeyView key, const R
   response.seen = std::min(slot.seen, partition.last_changes.of(key).value);
   if ((data.passed() > 0 && !canary("barrier_shows_expiry")) || node_.held.damaged.contains(place.partition))
     response = declined();
+  if (is_readable) partition.note_use(key);
   return response;
 }
 

@@ -82,6 +82,7 @@ class ReadBarriers {
   Barrier& open_for(NodeNumber node);
   void list(Barrier& barrier, PartitionId partition);
   void send_open();
+  void report_uses();
   void pause(PartitionId partition);
   void abandon(const std::function<bool(const Barrier&)>& which);
   void finish_first(Barriers& ended, bool strings_only);

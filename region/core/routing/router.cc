@@ -295,7 +295,8 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   if (!serves || coordinator.is_paused_for(job.request) ||
       partitions_.peek(job.partition)->staging.is_merging())
     return Placed::nobody;
-  if (!reads && !node_.topology.databases.empty()) coordinator.evictions().before_write(job.request.key);
+  if (!reads && node_.topology.cache_bytes_max(job.request.key.database()) > 0)
+    evictor_.before_write(coordinator, job.request.key);
   // Writes that outpace the checkpoints are slowed down. Writes that meet a full disk get an error.
   const auto wanted = removes(job.request) ? storage::Room::reserve : storage::Room::plenty;
   if (!reads && (node_.store.room() < wanted || node_.store.throttles()) && !node_.store.disk_full(wanted))

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "crdt/base/number_map.h"
+#include "region/core/coordinator/cache_evictor.h"
 #include "region/core/coordinator/coordinators.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/forward_window.h"
@@ -139,6 +140,8 @@ class Router {
   KeyOrder key_order_;
   Intake intake_{node_, work_, partitions_, known_};
   ForwardedScripts scripts_{node_, work_};
+  CacheEvictor evictor_{node_, work_, partitions_.all(),
+                        [this](Partition& changed) { partitions_.wake(changed); }};
   ReadBarriers barriers_{node_,
                          work_,
                          partitions_,

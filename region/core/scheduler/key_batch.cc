@@ -61,6 +61,11 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
   return ran;
 }
 
+bool KeyBatch::take(KeyView key) {
+  term_.partition.note_use(key);
+  return key == running_->request.key || waits_.take_key(*running_, key);
+}
+
 // A request may use the items that it has added itself, because Redis serves blocked clients only between
 // commands. A removal or a locked transaction that has begun cannot wait any more. Between sites, a push does
 // not wait either, because a queue would then get only one job for each round trip.

@@ -74,7 +74,7 @@ struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrite
   size_t vain_pops = 0;  // So many pops of woken clients have found nothing, and may try again.
 
  private:
-  bool take(KeyView key) override { return key == running_->request.key || waits_.take_key(*running_, key); }
+  bool take(KeyView key) override;
   std::optional<Response> take_and_list(const Request& keys) override;
   crdt::Replica& stored() override { return term_.partition.data(); }
   bool admit(const Request& operation) override;

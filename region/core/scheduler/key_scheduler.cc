@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/digest.h"
+#include "region/core/commit/cache_room.h"
 #include "region/core/commit/retries.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/reads.h"
@@ -317,7 +318,9 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
       waits_.locks().gatherings.note_submitted(written, finished.size() > 1, term_.now());
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.request.op);
-  if (CommitStep step = commit_step_of(first.request); step.role != CommitRole::alone)
+  if (const Status fits = update ? check_cache_room(term_, *update) : ok(); !fits)
+    for (const Finished& one : finished) waits_.refuse(one.waiter, fits.error());
+  else if (CommitStep step = commit_step_of(first.request); step.role != CommitRole::alone)
     submit_with_record(finished.front(), std::move(step), std::move(update), batch.draft().grants());
   else
     finish(finished, std::move(update), &batch.draft().grants());
@@ -430,6 +433,10 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   };
   if (takes_only_removals() || std::ranges::any_of(request.seen, is_later) ||
       term_.work.out.refused_forwards().overtakes_after_wait(next.to))
+    return false;
+  if (!term_.node.topology.databases.empty() &&
+      (may_lack_cache_room(term_, request.key, request.value.size()) ||
+       may_lack_cache_room(term_, last.key, last.value.size())))
     return false;
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;

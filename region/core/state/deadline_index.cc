@@ -43,6 +43,7 @@ void DeadlineIndex::note(BytesView prefix, uint64_t at_ms) {
   const auto [first, is_new] = first_.try_emplace(partition, First{at_ms, name});
   if (name < first->second.name) first->second = {at_ms, name};
   noted_.push_back(std::move(name));
+  ++added_;
 }
 
 void DeadlineIndex::put_back(const Due& entry) {
@@ -108,6 +109,41 @@ size_t DeadlineIndex::count_due(PartitionId partition, uint64_t up_to_ms, size_t
   if (first_of(partition) > up_to_ms) return out;
   store_.walk_meta(first_.at(partition).name, begin_of(partition, up_to_ms + 1),
                    [&](BytesView, BytesView) { return ++out < entries_max; });
+  return out;
+}
+
+// A new entry earns a little too, because it makes its key's previous entry stale.
+size_t DeadlineIndex::take_earned_looks() {
+  constexpr size_t kLooksOfErasedKey = 2, kNewEntriesOfLook = 32;
+  constexpr int64_t kCreditMax = 4'096;
+  const auto erased = static_cast<size_t>(std::max<int64_t>(erased_keys_, 0));
+  erased_keys_ = std::clamp<int64_t>(erased_keys_, -kCreditMax, 0);
+  const uint64_t rewarded = std::exchange(rewarded_, added_ / kNewEntriesOfLook);
+  return kLooksOfErasedKey * erased + (rewarded_ - rewarded);
+}
+
+bool DeadlineIndex::has(BytesView prefix, uint64_t at_ms) const {
+  Bytes value;
+  return store_.get_meta(name_of(prefix, at_ms), value) == storage::Found::yes;
+}
+
+std::vector<DeadlineIndex::Due> DeadlineIndex::scan(Bytes& cursor, size_t steps,
+                                                    const std::function<uint64_t(PartitionId)>& first_ms,
+                                                    size_t& work) const {
+  std::vector<Due> out;
+  const Bytes from = cursor.empty() ? Bytes("d") : std::exchange(cursor, {});
+  storage::Steps limit{steps, {}};
+  const auto visit = [&](BytesView name, BytesView) {
+    if (name.size() <= kBeforeName) return true;
+    Due entry = entry_named(name);
+    const PartitionId partition = crdt::partition_of(entry.prefix);
+    if (entry.at_ms < first_ms(partition)) cursor = begin_of(partition, first_ms(partition));
+    if (cursor.empty() && names_key(entry)) out.push_back(std::move(entry));
+    return cursor.empty();
+  };
+  store_.walk_meta(from, "e", std::cref(visit), &limit);
+  work += std::max<size_t>(steps - limit.left, 1);
+  if (cursor.empty()) cursor = std::move(limit.stopped_at);
   return out;
 }
 

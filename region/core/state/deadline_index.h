@@ -1,10 +1,11 @@
 #pragma once
 // Keys by the time at which something of them expires, so that removals find what is due without a walk over
-// the rows. A key has an entry at its first deadline or before it; one that stands for nothing any more goes
-// when its time has come.
+// the rows. A key has an entry at its first deadline or before it; StaleDeadlines erases the entries that
+// stand for nothing any more.
 //
 // Meta keys: 'd' partition 2 | milliseconds 8 | hash, database, length and key, as in row keys → nothing.
 
+#include <functional>
 #include <map>
 #include <vector>
 
@@ -50,10 +51,27 @@ class DeadlineIndex {
   // How many there are up to that time, counted up to `entries_max`.
   size_t count_due(PartitionId partition, uint64_t up_to_ms, size_t entries_max) const;
 
+  // -- The search for stale entries (rule 112)
+
+  // A key has lost its string row, so it may have left an entry.
+  void note_erased_key() { ++erased_keys_; }
+  // A removal has erased the due entry of a key that is gone.
+  void note_finished_entry() { --erased_keys_; }
+  uint64_t added() const { return added_; }
+  // Returns how many looks at entries the erased keys and the new entries have earned since the last call.
+  size_t take_earned_looks();
+  bool has(BytesView prefix, uint64_t at_ms) const;
+  // Returns the entries of all partitions from `cursor` on, without those before their partition's
+  // `first_ms`. It takes at most `steps` steps, and adds them to `work`. The cursor is empty at the beginning
+  // and the end.
+  std::vector<Due> scan(Bytes& cursor, size_t steps, const std::function<uint64_t(PartitionId)>& first_ms,
+                        size_t& work) const;
+
  private:
   storage::Store& store_;
   std::vector<Bytes> noted_;
-  uint64_t demand_ = 0;
+  uint64_t demand_ = 0, added_ = 0, rewarded_ = 0;
+  int64_t erased_keys_ = 0;
   std::vector<uint64_t> demands_;  // by partition
   // At or before a partition's first entry. Walks begin there, and not at the names of all that has been
   // removed.

@@ -6,6 +6,14 @@
 
 namespace atolldb::region {
 
+namespace {
+bool is_string_row(BytesView store_key) {
+  constexpr size_t kNameBytes = 1 + sizeof(crdt::RowId);
+  return store_key.size() > kNameBytes &&
+         store_key[store_key.size() - kNameBytes] == static_cast<char>(crdt::RowTag::string);
+}
+}  // namespace
+
 void StoreRows::met_damage(BytesView row_key) {
   if (!canary("damaged_row_absent")) damaged_.insert(crdt::partition_of(row_key));
 }
@@ -82,6 +90,12 @@ void StoreRows::walk_summaries(BytesView from, BytesView to, const Visitor& visi
     met_damage(from);
 }
 
+bool StoreRows::has_any(BytesView prefix) {
+  bool found = false;
+  walk_summaries(prefix, crdt::key_end(prefix), [&found](BytesView, BytesView) { return !(found = true); });
+  return found;
+}
+
 BytesView StoreRows::view_chunk(BytesView row_key, size_t& offset) {
   return pending_.contains(row_key) ? BytesView() : store_.view_chunk(row_key, offset);
 }
@@ -101,6 +115,7 @@ void StoreRows::drain(storage::Batch& batch) {
   uint64_t rows_of_key = 0;
   for (const auto& [row_key, change] : pending_) {
     ++(change.value ? rows_written_ : rows_erased_);
+    if (!change.value && is_string_row(row_key)) deadlines_.note_erased_key();
     if (!change.value || change.value->size() < 2 || !crdt::is_dated(*change.value)) continue;
     if (previous.empty() || !row_key.starts_with(previous)) {
       const std::optional<crdt::RowKeyParts> parts = crdt::parse_row_key(row_key);

@@ -42,6 +42,8 @@ class StoreRows final : public crdt::IndexedRows {
   // Works like walk(), but is limited by `steps`. Requires that nothing has changed since the last drain().
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
             storage::Steps& steps, storage::Detail detail = storage::Detail::rows);
+  // Returns whether the key with this prefix has any row.
+  bool has_any(BytesView prefix);
 
   // Adds one row directly to `batch`. Requires that no change waits for drain().
   void write(crdt::PlainRow&& row, storage::Batch& batch);

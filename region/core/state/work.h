@@ -13,6 +13,7 @@
 #include "crdt/causality/hlc.h"
 #include "region/core/cluster/large_updates.h"
 #include "region/core/state/awaited_keys.h"
+#include "region/core/state/cache_pools.h"
 #include "region/core/state/conflict_counts.h"
 #include "region/core/state/disk_shares.h"
 #include "region/core/state/draft_line.h"
@@ -91,7 +92,8 @@ struct Work {
     Instant last_overload{INT64_MIN / 2};
     using ByDatabase = std::array<uint64_t, kDatabases>;
     ByDatabase evicted = {};            // keys that this node has evicted (rule 106)
-    ByDatabase evicted_oversized = {};  // those of them that alone exceeded their partition's share
+    ByDatabase evicted_oversized = {};  // those of them that were larger than a key of their cache may be
+    ByDatabase cache_refusals = {};     // writes that have failed with OOM
     ByDatabase fences_dropped = {};     // keys whose fences this node has removed before a horizon (rule 107)
 
     void note_overload(Instant now, uint64_t refused) {
@@ -123,6 +125,7 @@ struct Work {
   HugeUpdate huge_update;
   RecentDeltas recent_deltas;
   RecentUses recent_uses;
+  CachePools caches;
   // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.
   std::weak_ptr<const KeyBatch> large_draft;
   SessionStamps sessions;

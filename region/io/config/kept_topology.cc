@@ -15,6 +15,7 @@
 #include "storage/files/posix_files.h"
 #include "storage/files/replace_file.h"
 #include "topology/copies/stamped_file.h"
+#include "topology/databases.h"
 #include "topology/region_placement.h"
 #include "topology/region_steps.h"
 
@@ -69,6 +70,7 @@ Status write_topology(const std::string& data_directory, const KeptTopology& kep
   if (kept.revision.excludes_nodes()) format = format_of(Feature::self_healing);
   if (kept.revision.file.has_feed_settings()) format = format_of(Feature::change_feed);
   if (!kept.revision.file.databases.empty()) format = format_of(Feature::database_settings);
+  if (topology::has_volatile_cache(kept.revision.file)) format = format_of(Feature::volatile_caches);
   if (Status raised = storage::raise_directory_format(data_directory, format); !raised) return raised;
   return write_whole(path_of(data_directory), encode_versioned(kKeptVersion, kept));
 }

@@ -255,7 +255,7 @@ std::vector<std::pair<const char*, std::string>> settings(const Node& node, uint
           {"databases", std::to_string(kDatabases)},
           {"maxclients", std::to_string(node.figures().clients_max)},
           {"maxmemory", std::to_string(node.cache_bytes_max(database))},
-          {"maxmemory-policy", eviction_policy(node.cache_bytes_max(database))},
+          {"maxmemory-policy", node.eviction_policy(database)},
           {"port", std::to_string(node.port)},
           {"proto-max-bulk-len", "16777216"},
           {"save", ""},
@@ -299,7 +299,7 @@ Routine set_settings(Conversation& c, const Node& node) {
     co_return c.reply.error(
         "ERR unknown subcommand or option: CONFIG SET cannot change eviction (not offered: run `atoll "
         "topology database " +
-        std::to_string(c.database) + " --cache SIZE`)");
+        std::to_string(c.database) + " --cache SIZE --evict POLICY`)");
   if (c.words.size() != 4 || !equals(c.words[2], kEventsSetting))
     co_return c.reply.error(std::string("ERR unknown subcommand or option: CONFIG SET takes only '") +
                             kEventsSetting + "' and its value, or the slow log's parameters (not offered: " +

@@ -33,6 +33,7 @@ constexpr ErrorRow kErrorRows[] = {
     {ErrorCode::no_group, "NOGROUP", CodeSource::cause, cause::kNoGroup},
     {ErrorCode::no_group, "NOGROUP", CodeSource::cause, cause::kNoStream},
     {ErrorCode::busy_group, "BUSYGROUP", CodeSource::cause, cause::kBusyGroup},
+    {ErrorCode::out_of_memory, "OOM", CodeSource::cause, cause::kOutOfMemory},
     {ErrorCode::no_auth, "NOAUTH", CodeSource::reply, Errc::forbidden},
     {ErrorCode::no_script, "NOSCRIPT", CodeSource::reply, Errc::not_found},
     {ErrorCode::counted, "COUNTED", CodeSource::reply},

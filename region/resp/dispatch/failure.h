@@ -23,6 +23,7 @@ enum class ErrorCode : uint8_t {
   invalid_object,
   no_group,
   busy_group,
+  out_of_memory,
   no_auth,
   no_script,
   counted,

@@ -212,7 +212,7 @@ std::string info_text(const Node& node, const region::Response& response, const 
                number(selected, "bytes") *
                    (node.placement.is_whole(database) ? 1 : node.placement.partitions) / held);
     out.bytes("maxmemory", limit);
-    out.line("maxmemory_policy", eviction_policy(limit));
+    out.line("maxmemory_policy", node.eviction_policy(database));
     out.line("lazyfree_pending_objects", uint64_t{0});
   }
   if (out.section("persistence", "Persistence")) {

@@ -22,10 +22,6 @@ struct ShownPort {
 // not signed in whether the node is ready.
 std::string short_info(const region::Response& status, bool signed_in, const ShownPort& port);
 
-inline const char* eviction_policy(uint64_t cache_bytes_max) {
-  return cache_bytes_max > 0 ? "allkeys-lrm" : "noeviction";
-}
-
 // `status`: the answer to Op::status with the argument "keys". `sections`: lower case, none is "default".
 // Each is shown once, in Redis' order; "default" leaves out what has a line for each command, "all" and
 // "everything" do not.

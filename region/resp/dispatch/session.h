@@ -152,6 +152,7 @@ struct Node {
   std::function<bool()> bundles_pops = [] { return false; };
   // Returns the size limit of a cache, and 0 for any other database.
   std::function<uint64_t(uint8_t database)> cache_bytes_max = [](uint8_t) { return uint64_t{0}; };
+  std::function<const char*(uint8_t database)> eviction_policy = [](uint8_t) { return "noeviction"; };
   // Returns whether several keys can be read with one request.
   std::function<bool()> shares_reads = [] { return false; };
   // Returns an error while the cluster uses a format without long keys.

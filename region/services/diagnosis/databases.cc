@@ -4,6 +4,7 @@
 #include <map>
 
 #include "crdt/base/human_bytes.h"
+#include "topology/databases.h"
 #include "topology/wording.h"
 
 namespace atolldb::diagnosis {
@@ -38,13 +39,16 @@ std::optional<DatabaseSummary> summarize_database(const Placement& placement, co
     replicas.bytes += figure("bytes");
     replicas.fenced_keys += figure("fenced_keys");
     out.evicted += figure("evicted");
+    out.refused += figure("refused");
     out.hits += figure("hits");
     out.misses += figure("misses");
     out.fences_dropped += figure("fences_dropped");
     const int64_t file = node.value("file_number", int64_t{0});
     if (entry.empty() || file <= newest_file) continue;
     newest_file = file;
-    out.settings = {database, figure("cache_bytes_max"), entry.value("deletes_win", false)};
+    out.settings = {database, figure("cache_bytes_max"), entry.value("deletes_win", false),
+                    entry.value("evict", "") == "volatile"};
+    out.key_bytes_max = figure("key_bytes_max");
   }
   if (newest_file < 0) return std::nullopt;
   const uint64_t partitions = is_whole ? 1 : placement.partitions;
@@ -72,8 +76,11 @@ Json databases_json(const std::vector<DatabaseSummary>& databases) {
     out.push_back({{"number", one.settings.number},
                    {"cache_bytes_max", one.settings.cache_bytes_max},
                    {"deletes_win", one.settings.deletes_win},
+                   {"policy", topology::redis_policy_of(one.settings)},
+                   {"key_bytes_max", one.key_bytes_max},
                    {"bytes", one.bytes ? Json(*one.bytes) : Json()},
                    {"evicted", one.evicted},
+                   {"refused", one.refused},
                    {"hits", one.hits},
                    {"misses", one.misses},
                    {"fenced_keys", one.fenced_keys},
@@ -86,7 +93,7 @@ Lines find_database_troubles(const Placement& placement, const Reports& nodes) {
   for (const DatabaseSummary& summary : survey_databases(placement, nodes)) {
     const uint8_t database = summary.settings.number;
     std::set<std::string> over, dropping;
-    bool has_oversized = false;
+    bool has_oversized = false, has_refused = false;
     for (const Json& node : nodes) {
       const Json entry = database_entry(node, database);
       const auto is_recent = [&entry](const char* age) {
@@ -96,30 +103,39 @@ Lines find_database_troubles(const Placement& placement, const Reports& nodes) {
         over.insert(node.value("node", ""));
       if (is_recent("fences_dropped_age_ms")) dropping.insert(node.value("node", ""));
       has_oversized |= is_recent("oversized_age_ms");
+      has_refused |= is_recent("refused_age_ms");
     }
     const std::string name = "database " + std::to_string(database);
     const std::string enlarge = "raise the limit with `atoll topology " + name + " --cache SIZE`";
-    const uint64_t share =
-        summary.settings.cache_bytes_max / (placement.is_whole(database) ? 1 : placement.partitions);
+    const bool is_cache = summary.settings.cache_bytes_max > 0, spares = summary.settings.evicts_volatile;
+    // Nodes before version 0.8 do not report this limit, and evict the keys that exceed a partition's share.
+    const std::string key_limit = human_bytes(static_cast<double>(
+        summary.key_bytes_max > 0
+            ? summary.key_bytes_max
+            : summary.settings.cache_bytes_max / (placement.is_whole(database) ? 1 : placement.partitions)));
     if (!over.empty())
       lines.push_back("the cache in " + name + " has been above its limit for over a minute on " +
                       joined(over) +
                       ": eviction takes time after the limit was lowered, and needs a write quorum. If the "
-                      "cache does not shrink, start the stopped nodes, or " +
-                      enlarge);
-    if (has_oversized && share > 0)
+                      "cache does not shrink, start the stopped nodes, " +
+                      (spares ? "delete keys without a TTL, " : "") + "or " + enlarge);
+    if (has_oversized && is_cache)
       lines.push_back(
           "the cache in " + name +
-          " has evicted keys in the last ten minutes that alone exceeded a partition's share, which is " +
-          human_bytes(static_cast<double>(share)) + ": store smaller keys, " +
-          (placement.is_whole(database) ? "" : "use a whole database, ") + "or " + enlarge);
+          " has evicted keys in the last ten minutes that exceeded the limit for one key, which is " +
+          key_limit + ": store smaller keys, or " + enlarge);
+    if (has_refused && is_cache)
+      lines.push_back("the cache in " + name +
+                      " has refused writes with OOM in the last ten minutes: keep each key below " +
+                      key_limit + (spares ? ", delete keys without a TTL or give them one" : "") + ", or " +
+                      enlarge);
     if (!dropping.empty())
       lines.push_back("some deletes in " + name + " may be undone by concurrent writes, because " +
                       joined(dropping) +
                       " had no room for their fences in the last ten minutes: reconnect any absent region, "
                       "bring back or remove the nodes that are out of their rings, "
                       "and give full disks more space" +
-                      (share > 0 ? ", or " + enlarge : ""));
+                      (is_cache ? ", or " + enlarge : ""));
   }
   return lines;
 }

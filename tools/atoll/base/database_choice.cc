@@ -51,7 +51,8 @@ Status DatabaseChoice::check_same(const topology::Topology& existing, const std:
   const auto asked = settings(existing.placement);
   if (!asked) return asked.error();
   for (const topology::DatabaseSettings& one : *asked)
-    if (const auto present = topology::settings_of(existing, one.number); present != one)
+    if (const auto present = topology::settings_of(existing, one.number);
+        present.cache_bytes_max != one.cache_bytes_max || present.deletes_win != one.deletes_win)
       return {Errc::refused, path + " holds a cluster whose database " + std::to_string(one.number) +
                                  " has another setting (" + topology::describe_database(present) +
                                  "). Leave out the option, and run " + topology::database_command(one)};

@@ -7,6 +7,7 @@
 #include "crdt/base/human_bytes.h"
 #include "tools/atoll/base/table.h"
 #include "topology/databases.h"
+#include "topology/ring.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -32,10 +33,22 @@ std::string describe_eviction(const topology::Topology& next, uint8_t database,
                               const std::map<std::string, uint64_t>& sizes) {
   const Placement& placement = next.placement;
   const uint64_t share = next.cache_share(database), limit = next.cache_bytes_max(database);
+  // Each node evicts from its own partitions, so the region with the most uneven nodes evicts the most.
   uint64_t total = 0, excess = 0;
-  for (const auto& [partition, bytes] : sizes) {
-    total += bytes;
-    excess += bytes - std::min(bytes, share);
+  for (const auto& [partition, bytes] : sizes) total += bytes;
+  for (const topology::Region& region : next.regions) {
+    if (region.nodes.empty()) continue;
+    std::map<NodeNumber, std::pair<uint64_t, uint64_t>> pools;  // the size and the limit
+    const std::vector<NodeNumber> coordinators = topology::preferred_coordinators(next, region.id);
+    for (size_t id = 0; id < coordinators.size(); ++id) {
+      if (!placement.may_hold(PartitionId{static_cast<uint16_t>(id)}, database)) continue;
+      auto& [bytes, bytes_max] = pools[coordinators[id]];
+      if (const auto size = sizes.find(std::to_string(id)); size != sizes.end()) bytes += size->second;
+      bytes_max += share;
+    }
+    uint64_t in_region = 0;
+    for (const auto& [node, pool] : pools) in_region += pool.first - std::min(pool.first, pool.second);
+    excess = std::max(excess, in_region);
   }
   const bool is_known = placement.is_whole(database)
                             ? sizes.contains(std::to_string(raw(placement.partition_of_whole(database))))
@@ -46,9 +59,12 @@ std::string describe_eviction(const topology::Topology& next, uint8_t database,
     return is_known ? ""
                     : cache + " may evict data from " + name +
                           ", whose size is unknown, because nodes do not answer or are still measuring it";
-  return cache + " evicts " + (is_known ? "about " : "at least ") + rounded_size(excess) + " of the " +
-         rounded_size(total) + " in " + name + ", in all regions" +
-         (total > limit ? "" : ", because each partition may hold only " + rounded_size(share));
+  return cache + " evicts " +
+         (next.spares_keys_without_ttl(database) ? "up to "
+          : is_known                             ? "about "
+                                                 : "at least ") +
+         rounded_size(excess) + " of the " + rounded_size(total) + " in " + name + ", in all regions" +
+         (total > limit ? "" : ", because each node may hold only its part of the cache");
 }
 
 }  // namespace
@@ -61,7 +77,8 @@ void print_databases(const std::vector<diagnosis::DatabaseSummary>& databases) {
   for (const diagnosis::DatabaseSummary& one : databases) {
     const uint64_t reads = one.hits + one.misses, limit = one.settings.cache_bytes_max;
     table.add({std::to_string(one.settings.number),
-               limit > 0 ? "cache" : topology::describe_database(one.settings),
+               limit > 0 ? (one.settings.evicts_volatile ? "volatile cache" : "cache")
+                         : topology::describe_database(one.settings),
                one.bytes ? rounded_size(*one.bytes) : "-", limit > 0 ? rounded_size(limit) : "-",
                std::to_string(one.evicted),
                reads > 0 ? std::to_string((100 * one.hits + reads / 2) / reads) + " %" : "-",
@@ -100,7 +117,8 @@ std::vector<std::string> find_evictions(const KnownCluster& known, const topolog
   std::vector<NodeAnswer> digests;
   for (const topology::DatabaseSettings& one : next.databases) {
     const uint64_t before = now.file.cache_bytes_max(one.number);
-    if (one.cache_bytes_max == 0 || (before > 0 && before <= one.cache_bytes_max)) continue;
+    const bool spares_fewer = now.file.spares_keys_without_ttl(one.number) && !one.evicts_volatile;
+    if (one.cache_bytes_max == 0 || (before > 0 && before <= one.cache_bytes_max && !spares_fewer)) continue;
     if (digests.empty()) digests = known.with(now.with_leaving()).ask_all({.op = region::Op::digest});
     std::string sentence = describe_eviction(next, one.number, partition_sizes(digests, one.number));
     if (!sentence.empty()) sentences.push_back(std::move(sentence));

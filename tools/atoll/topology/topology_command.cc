@@ -19,6 +19,7 @@
 #include <string_view>
 #include <vector>
 
+#include "crdt/base/printable.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/database_choice.h"
 #include "tools/atoll/base/new_secret.h"
@@ -148,8 +149,10 @@ Json topology_json(const Topology& topology, const topology::OutNodes& nodes_out
         {{"name", region.name}, {"n", region.n}, {"r", region.r}, {"w", region.w}, {"nodes", nodes}});
   }
   for (const topology::DatabaseSettings& one : topology.databases)
-    out["databases"].push_back(
-        {{"number", one.number}, {"cache_bytes_max", one.cache_bytes_max}, {"deletes_win", one.deletes_win}});
+    out["databases"].push_back({{"number", one.number},
+                                {"cache_bytes_max", one.cache_bytes_max},
+                                {"deletes_win", one.deletes_win},
+                                {"policy", topology::redis_policy_of(one)}});
   for (const topology::Link& link : topology.links)
     out["links"].push_back({{"between", {topology.region(link.a).name, topology.region(link.b).name}},
                             {"delay_ms", link.delay_ms},
@@ -283,7 +286,7 @@ void register_feed_switch(CLI::App& parent, Globals& globals) {
 constexpr const char* kAllowsEvictionHelp = "Do not ask before the limit of a cache evicts existing data";
 
 struct DatabaseOptions {
-  std::string number, size;
+  std::string number, size, policy;
   bool deletes_win = false, plain = false, yes = false;
 };
 
@@ -292,7 +295,12 @@ int run_database(const Globals& globals, const DatabaseOptions& options, const C
   const bool is_cache = command.count("--cache") > 0, is_named = command.count("N") > 0;
   const auto number = is_named ? parse_database_number(options.number) : uint8_t{0};
   if (!number) return report(kName, number.error());
-  if (!is_cache && !options.deletes_win && !options.plain) {
+  const bool has_policy = command.count("--evict") > 0;
+  const auto is_volatile = topology::parse_eviction_policy(options.policy);
+  if (has_policy && !is_volatile)
+    return report(kName, {Errc::invalid, "found --evict \"" + printable(options.policy) + "\", expected " +
+                                             is_volatile.error().message});
+  if (!is_cache && !has_policy && !options.deletes_win && !options.plain) {
     const auto known = load_cluster(globals);
     const Status listed =
         known ? list_databases(*known, is_named ? std::optional(*number) : std::nullopt, globals.json)
@@ -304,9 +312,17 @@ int run_database(const Globals& globals, const DatabaseOptions& options, const C
         kName, {Errc::invalid,
                 "found no database, expected its number, as in `atoll topology database 0 --cache 20GiB`"});
   const auto edit = [&](const topology::Revision&, Topology& file) -> Status {
-    const auto bytes = is_cache ? parse_cache_option(options.size, file.placement, *number) : uint64_t{0};
+    const topology::DatabaseSettings present = topology::settings_of(file, *number);
+    const auto bytes = is_cache     ? parse_cache_option(options.size, file.placement, *number)
+                       : has_policy ? present.cache_bytes_max
+                                    : uint64_t{0};
     if (!bytes) return bytes.error();
-    topology::set_database(file.databases, {*number, *bytes, options.deletes_win});
+    if (has_policy && *bytes == 0)
+      return {Errc::invalid, "found --evict for database " + std::to_string(*number) +
+                                 ", which is no cache, expected --cache SIZE too"};
+    topology::set_database(file.databases,
+                           {*number, *bytes, options.deletes_win,
+                            *bytes > 0 && (has_policy ? *is_volatile : present.evicts_volatile)});
     return ok();
   };
   return apply(globals, {.allows_eviction = options.yes}, edit, kName);
@@ -323,11 +339,16 @@ void register_database(CLI::App& parent, Globals& globals) {
                   "Evict keys when one copy of the database exceeds this size, such as 20GiB or 512mb; "
                   "deletes win too")
       ->type_name("SIZE");
+  command
+      .add_option("--evict", options->policy,
+                  "Which keys the cache may evict: allkeys, or volatile for only those with a TTL; a new "
+                  "cache has allkeys")
+      ->type_name("POLICY");
   command.add_flag("--deletes-win", options->deletes_win,
                    "Let no concurrent write of a string undo a delete, as web sessions need; without "
                    "--cache, evict nothing");
   command.add_flag("--plain", options->plain, "Remove the database's setting")
-      ->excludes("--cache", "--deletes-win");
+      ->excludes("--cache", "--evict", "--deletes-win");
   command.add_flag("-y,--yes", options->yes, kAllowsEvictionHelp);
   command.callback(
       [&globals, &command, options] { globals.exit_status = run_database(globals, *options, command); });

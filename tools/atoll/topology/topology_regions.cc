@@ -8,6 +8,7 @@
 #include "region/core/formats/forms.h"
 #include "region/request/arguments.h"
 #include "region/services/diagnosis/checks.h"
+#include "topology/databases.h"
 #include "topology/places.h"
 
 namespace atolldb::tools {
@@ -137,6 +138,11 @@ std::vector<std::string> find_region_needs(const Revision& now, const Revision& 
   if (!next.file.databases.empty() && now.file.databases.empty())
     if (std::string need = need_of_versions(now, next, statuses, region::Feature::database_settings,
                                             "evict keys or let deletes win");
+        !need.empty())
+      needs.push_back(std::move(need));
+  if (topology::has_volatile_cache(next.file) && !topology::has_volatile_cache(now.file))
+    if (std::string need = need_of_versions(now, next, statuses, region::Feature::volatile_caches,
+                                            "spare the keys without a TTL");
         !need.empty())
       needs.push_back(std::move(need));
   if (!next.changes_regions()) return needs;

@@ -42,7 +42,7 @@ void warn_of_database_settings(const Arguments& arguments, const Cluster& cluste
     const std::string target = then.number == database ? "it" : "database " + std::to_string(then.number);
     arguments.warn("database " + std::to_string(database) + " had another setting in the backup's cluster (" +
                    topology::describe_database(then) + ") than " + target + " has here (" +
-                   topology::describe_database(now) + "); " + topology::database_command(then) +
+                   topology::describe_database(now) + "); " + topology::database_command(then, now) +
                    " restores that setting");
   }
 }

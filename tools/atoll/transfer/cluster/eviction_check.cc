@@ -16,7 +16,7 @@ bool EvictionCheck::ask(uint8_t database) {
   for (auto& [node, status] : cluster_.statuses()) reports.push_back(std::move(status));
   if (reports.size() < file.nodes.size()) evicting_.set();
   for (const diagnosis::DatabaseSummary& one : diagnosis::survey_databases(file.placement, reports))
-    if (one.evicted > 0 || one.bytes.value_or(UINT64_MAX) > one.settings.cache_bytes_max / 2)
+    if (one.evicted + one.refused > 0 || one.bytes.value_or(UINT64_MAX) > one.settings.cache_bytes_max / 2)
       evicting_.set(one.settings.number);
   next_question_ = monotonic_now() + Duration::seconds(1);
   return evicting_[database];

@@ -307,12 +307,16 @@ Status Loader::take_failure(const JobPointer& job, const region::Response& respo
   const bool is_unknown = response.outcome == region::Outcome::unknown;
   // A node refuses a further piece of a string whose staged pieces are gone. No part of that string is
   // visible.
-  if (is_cached(*job) && error.code == Errc::invalid && job->items_before > 0 &&
-      job->put.piece.kind == crdt::Piece::Kind::extents) {
+  const bool lacks_room = response.cause == cause::kOutOfMemory;
+  const bool lacks_pieces = !lacks_room && error.code == Errc::invalid && job->items_before > 0 &&
+                            job->put.piece.kind == crdt::Piece::Kind::extents;
+  // A cache that spares keys must not lose them, so its lack of room ends the load.
+  const bool may_lose_key = !cluster_.topology().spares_keys_without_ttl(job->put.piece.key.database());
+  if (is_cached(*job) && (lacks_pieces || (lacks_room && may_lose_key))) {
     warn(*job, "counts as evicted from its cache: " + error.message);
     return end(*job, Fate::written);
   }
-  if (!is_unknown && concerns_one_key(error.code)) return refuse(*job, error.message);
+  if (!is_unknown && !lacks_room && concerns_one_key(error.code)) return refuse(*job, error.message);
   if (is_unknown && options_.on_unanswered) options_.on_unanswered(job->put.piece.key);
   const Instant now = monotonic_now();
   job->gives_up = std::min(job->gives_up, now + Duration::millis(cluster_.retry_limit_ms()));

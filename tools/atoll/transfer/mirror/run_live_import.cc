@@ -34,19 +34,31 @@ void warn_of_servers(const backup::Arguments& arguments, RedisSource& source) {
 void warn_of_eviction(const backup::Arguments& arguments, RedisSource& source,
                       const topology::Topology& target) {
   uint64_t limit = 0;
-  for (const Server& server : source.servers())
-    if (server.info().text("maxmemory_policy") != "noeviction") limit += server.info().number("maxmemory");
+  bool is_volatile = false;
+  for (const Server& server : source.servers()) {
+    const std::string policy(server.info().text("maxmemory_policy"));
+    if (policy != "noeviction") limit += server.info().number("maxmemory");
+    is_volatile = is_volatile || policy.starts_with("volatile-");
+  }
   if (limit == 0) return;
   const auto keyspace = source.ask_keyspace();
   for (uint8_t database = 0; keyspace && database < kDatabases; ++database) {
-    if (!keyspace->contains(arguments.map.source_of(database)) || target.cache_bytes_max(database) > 0)
+    if (!keyspace->contains(arguments.map.source_of(database))) continue;
+    const std::string name = "database " + std::to_string(database);
+    if (const uint64_t size = target.cache_bytes_max(database); size > 0) {
+      if (is_volatile && !target.spares_keys_without_ttl(database))
+        arguments.warn(source.name() + " evicts only keys with a TTL, but " + name +
+                       " of the cluster evicts any key. To spare the keys without a TTL, run " +
+                       topology::database_command({database, size, true, true}) + " before the import");
       continue;
+    }
     const uint64_t shares = target.placement.is_whole(database) ? 1 : target.placement.partitions;
-    arguments.warn(
-        source.name() + " evicts keys at its maxmemory, but database " + std::to_string(database) +
-        " of the cluster never evicts. If any key of that database may be evicted, run " +
-        topology::database_command({database, std::max(limit, shares * topology::kCacheShareMin)}) +
-        " before the import");
+    arguments.warn(source.name() + " evicts keys at its maxmemory, but " + name +
+                   " of the cluster never evicts. If any key of that database " +
+                   (is_volatile ? "that has a TTL " : "") + "may be evicted, run " +
+                   topology::database_command(
+                       {database, std::max(limit, shares * topology::kCacheShareMin), true, is_volatile}) +
+                   " before the import");
   }
 }
 
