@@ -31,6 +31,9 @@ executable('hedge_bench', 'hedge_bench.cc',
 executable('availability_load', 'availability_load.cc',
   include_directories: root_inc,
   dependencies: [client_dep, command_line_dep])
+executable('region_failover_load', 'region_failover_load.cc',
+  include_directories: root_inc,
+  dependencies: [client_dep, command_line_dep])
 executable('overload_load', 'overload_load.cc', include_directories: root_inc, dependencies: command_line_dep)
 executable('recovery_bench', 'recovery_bench.cc',
   include_directories: root_inc,
