@@ -15,13 +15,13 @@ groups:
         docs/operations/alerts.md#atollnodedown.'
 
   - alert: AtollNotReady
-    expr: atoll_ready == 0 unless on (job, instance) atoll_health{state="returning"}
+    expr: atoll_ready == 0
     for: 1m
     labels: {severity: critical}
     annotations:
       summary: 'Node {{ $labels.instance }} is not ready for clients'
       action: 'Read the reason in the metric `atoll_health`, and start or repair the nodes that `atoll status` names. A
-        node that is resyncing becomes ready without help. See
+        node that is resyncing or returning becomes ready without help. See
         docs/operations/alerts.md#atollnotready.'
 
   - alert: AtollDiskFull

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "region/core/state/cut_off.h"
 
 namespace atolldb::node {
 
@@ -13,7 +14,8 @@ constexpr Duration kCountAgainAfter = Duration::seconds(1);
 
 QuorumSurvey::Quorums QuorumSurvey::update(bool has_hung_disk) {
   const region::NodeState& state = node_.state();
-  std::vector<NodeNumber> absent;
+  std::vector<NodeNumber> absent, full;
+  if (region::reports_full_disk(state)) full.push_back(state.self);
   size_t up = 1, silent = 0;
   if (state.own.joining || state.own.standing != region::Standing::vote || has_hung_disk)
     absent.push_back(state.self);
@@ -22,10 +24,13 @@ QuorumSurvey::Quorums QuorumSurvey::update(bool has_hung_disk) {
     ++(peer.up ? up : silent);
     const bool hangs = peer.health.has_hung_disk && !canary("hung_disk_counts");
     if (!peer.up || !state.peers.votes(number) || hangs) absent.push_back(number);
+    if (peer.disk_full) full.push_back(number);
   }
   std::ranges::sort(absent);
-  if (absent != absent_ || state.now.monotonic - counted_at_ >= kCountAgainAfter) {
+  std::ranges::sort(full);
+  if (absent != absent_ || full != full_ || state.now.monotonic - counted_at_ >= kCountAgainAfter) {
     absent_ = std::move(absent);
+    full_ = std::move(full);
     count_partitions();
   }
   quorums_.is_in_minority = up < silent;
@@ -36,14 +41,16 @@ QuorumSurvey::Quorums QuorumSurvey::update(bool has_hung_disk) {
 void QuorumSurvey::count_partitions() {
   const region::NodeState& state = node_.state();
   counted_at_ = state.now.monotonic;
-  quorums_ = {.lacks_all = !absent_.empty()};
+  quorums_ = {};
+  if (absent_.empty() && full_.empty()) return;
+  quorums_.lacks_all = true;
   const auto serves_fully = [this](const region::RingMembers& ring) {
-    return has_replicas(ring, std::max(ring.r, ring.w));
+    return has_replicas(ring, std::max(ring.r, ring.promises())) && has_replicas(ring, ring.w, true);
   };
   const auto serves_partly = [this](const region::RingMembers& ring) {
     return has_replicas(ring, std::min(ring.r, ring.w));
   };
-  for (uint32_t p = 0; p < state.topology.placement.partitions && !absent_.empty(); ++p) {
+  for (uint32_t p = 0; p < state.topology.placement.partitions; ++p) {
     const PartitionId id{static_cast<uint16_t>(p)};
     if (!state.rings.moves(id)) {
       quorums_.lacks_some |= !serves_fully(state.rings.target(id));
@@ -60,9 +67,10 @@ void QuorumSurvey::count_partitions() {
   }
 }
 
-bool QuorumSurvey::has_replicas(const region::RingMembers& ring, uint32_t needed) const {
+bool QuorumSurvey::has_replicas(const region::RingMembers& ring, uint32_t needed, bool for_writes) const {
   const auto counts = [&](NodeNumber node) {
-    return ring.counts(node) && !std::ranges::binary_search(absent_, node);
+    return ring.counts(node) && !std::ranges::binary_search(absent_, node) &&
+           !(for_writes && std::ranges::binary_search(full_, node));
   };
   return std::ranges::count_if(ring.nodes, counts) >= std::min(needed, ring.running());
 }

@@ -19,21 +19,26 @@ constexpr Duration kUnreadyWhileCatchingUp = Duration::seconds(60);
 constexpr Duration kReturnWait = Duration::seconds(600), kReturnWaitOfOlderCluster = Duration::seconds(60);
 constexpr uint64_t kCaughtUpLagMs = 1'000;
 
-// Between distant sites, a handover and its election take several round trips.
-Duration grace_of(const region::NodeState& state) { return kReadinessGrace + state.peers.distance() * 4; }
-
 // Tracks since when a condition has held, and returns whether it has outlasted the grace period.
 bool has_lasted(bool holds, std::optional<Instant>& since, const region::NodeState& state) {
   if (!holds)
     since.reset();
   else if (!since)
     since = state.now.monotonic;
-  return holds && state.now.monotonic - *since >= grace_of(state);
+  return holds && state.now.monotonic - *since >= kReadinessGrace + state.peers.distance() * 2;
 }
 
 HealthReason fault_of(const region::HealthSigns& health) {
   if (health.has_hung_disk) return HealthReason::disk_hung;
   return health.has_expired_certificate ? HealthReason::certificate_expired : HealthReason::none;
+}
+
+bool is_healthy(const region::HealthSigns& health) {
+  return health.is_ready() && !health.lacks_quorums && fault_of(health) == HealthReason::none;
+}
+
+void add_region(std::vector<RegionId>& regions, RegionId region) {
+  if (std::ranges::count(regions, region) == 0) regions.push_back(region);
 }
 }  // namespace
 
@@ -52,13 +57,15 @@ void Readiness::update(std::optional<bool> serves_all) {
                             !region::has_loose_quorums(state.home());
 
   const Others others = survey_peers();
-  lag_ms_ = lag_ms(others);
+  lag_ms_ = lag_behind_ms(others.serving_regions);
   const HealthReason down = why_down(quorums, others);
   if (has_paused() || down != HealthReason::none) gate_.note_outage(state.now.monotonic);
   if (!state.has_other_regions())
-    gate_.open();
+    gate_.confirm();
   else if (down == HealthReason::none && !quorums.lacks_all)
     advance_return(others);
+
+  health.is_provisional = !gate_.is_confirmed();
 
   HealthReason avoid = why_unfit();
   if (avoid != HealthReason::none)
@@ -92,14 +99,19 @@ Readiness::Others Readiness::survey_peers() const {
     if (!peer.up) {
       out.heard.hears_all_regions &= peer.local;
     } else if (!has_feature(peer, region::Feature::health)) {
-      out.heard.own_region_serves |= peer.local && peer.vote;  // An older node is ready whatever its lag.
-    } else {
-      const bool serves = peer.health.is_ready() && !peer.health.lacks_quorums;
-      out.has_healthy_node |= serves && fault_of(peer.health) == HealthReason::none;
-      out.heard.own_region_serves |= peer.local && !peer.health.is_out() && !peer.health.lacks_quorums;
-      out.heard.own_region_waits |= peer.local && peer.health.reason == HealthReason::unstable;
-      if (serves && !peer.local && std::ranges::count(out.serving_regions, peer.region) == 0)
-        out.serving_regions.push_back(peer.region);
+      // An older node is ready whatever its lag.
+      out.heard.own_region_is_confirmed |= peer.local && peer.vote;
+    } else if (peer.local) {
+      const bool is_open = !peer.health.is_out() && !peer.health.lacks_quorums;
+      out.heard.own_region_serves |= is_open;
+      out.heard.own_region_is_confirmed |= is_open && !peer.health.is_provisional;
+      out.heard.own_region_is_behind |= peer.health.reason == HealthReason::region_behind;
+      out.heard.own_region_is_unstable |= peer.health.reason == HealthReason::unstable;
+      out.has_healthy_node |= is_healthy(peer.health);
+    } else if (peer.health.is_ready() && !peer.health.lacks_quorums) {
+      add_region(out.serving_regions, peer.region);
+      if (!peer.health.is_provisional) add_region(out.confirmed_regions, peer.region);
+      out.has_healthy_node |= is_healthy(peer.health);
     }
   }
   out.heard.other_region_serves = !out.serving_regions.empty();
@@ -125,30 +137,47 @@ HealthReason Readiness::why_down(const QuorumSurvey::Quorums& quorums, const Oth
 void Readiness::advance_return(const Others& others) {
   const region::NodeState& state = node_.state();
   if (state.own.start <= 1 && !state.own.joining) gate_.note_first_start();
-  gate_.advance(state.now.monotonic, others.heard, !gate_.is_open() && has_caught_up(others), return_wait());
+  gate_.advance(state.now.monotonic, others.heard,
+                gate_.is_confirmed() ? ReturnGate::Progress() : progress_of_return(others));
+  if (gate_.is_confirmed() || gate_.since_return(state.now.monotonic) < return_wait()) return;
+  if (gate_.why_closed() == HealthReason::region_behind)
+    state.note(
+        LogLevel::warn,
+        "the region has not caught up within return_wait_s, and reports that it is ready with old data");
+  gate_.confirm();
 }
 
 // The moment of the return is converted at each call, because a restarted node may still correct its time.
-bool Readiness::has_caught_up(const Others& others) const {
+ReturnGate::Progress Readiness::progress_of_return(const Others& others) const {
   const region::NodeState& state = node_.state();
-  if (!lag_ms_ || *lag_ms_ >= kCaughtUpLagMs) return false;
   const auto waited_ms = static_cast<uint64_t>(gate_.since_return(state.now.monotonic).as_millis());
   const auto shipped = streams_.shipments().until_ms(state.topology.placement.partitions);
-  return std::ranges::all_of(others.serving_regions, [&](RegionId region) {
+  const auto has_writes_of = [&](RegionId region) {
     const auto until = std::ranges::find(shipped, region, &std::pair<RegionId, uint64_t>::first);
-    return until != shipped.end() && until->second + waited_ms >= state.agreed_time_ms();
-  });
+    return region == state.region ||
+           (until != shipped.end() && until->second + waited_ms >= state.agreed_time_ms());
+  };
+  const auto is_far_ahead = [&](RegionId region) {
+    return !has_writes_of(region) && streams_.excess_lag_ms(region) >= kCaughtUpLagMs;
+  };
+  return {.has_caught_up = lag_ms_ && *lag_ms_ < kCaughtUpLagMs &&
+                           std::ranges::all_of(others.serving_regions, has_writes_of),
+          .has_all_writes = std::ranges::all_of(state.present, has_writes_of),
+          .is_far_behind = std::ranges::any_of(others.confirmed_regions, is_far_ahead)};
 }
 
-std::optional<uint64_t> Readiness::lag_ms(const Others& others) const {
+std::optional<uint64_t> Readiness::lag_behind_ms(const std::vector<RegionId>& regions) const {
   uint64_t longest_ms = 0;
-  for (const RegionId region : others.serving_regions) {
+  for (const RegionId region : regions) {
+    if (region == node_.state().region) continue;
     const std::optional<uint64_t> ms = streams_.excess_lag_ms(region);
     if (!ms) return std::nullopt;
     longest_ms = std::max(longest_ms, *ms);
   }
   return longest_ms;
 }
+
+std::optional<uint64_t> Readiness::lag_behind_all_ms() const { return lag_behind_ms(node_.state().present); }
 
 Duration Readiness::return_wait() const {
   const region::NodeState& state = node_.state();
@@ -189,13 +218,14 @@ bool Readiness::serves_partitions(std::optional<bool> serves_all) {
   return served_at_.has_value();
 }
 
-// A partition with too few replicas for an election ends the readiness at once.
+// Between distant sites, a handover and its election take several round trips. A partition with too few
+// replicas for an election ends the readiness at once.
 bool Readiness::may_await_elections() const {
   const region::NodeState& state = node_.state();
   const auto has_enough_replicas = [this](const auto& one) {
     return node_.fitness().may_take_over(one.second->members()) || node_.waits_for(one.first).empty();
   };
-  return served_at_ && state.now.monotonic - *served_at_ < grace_of(state) &&
+  return served_at_ && state.now.monotonic - *served_at_ < kReadinessGrace + state.peers.distance() * 4 &&
          std::ranges::all_of(node_.partitions(), has_enough_replicas);
 }
 

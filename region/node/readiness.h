@@ -34,6 +34,8 @@ class Readiness {
   region::HealthReport report() const;
   // Returns whether the node is ready, or is kept from being ready only by its region's return.
   bool is_ready_with_any_lag() const { return is_ready_with_any_lag_; }
+  // Returns the lag behind all other regions. The silence of a region counts as lag.
+  std::optional<uint64_t> lag_behind_all_ms() const;
   bool is_leaving() const;
   // Returns a sentence for operators, or an empty string if the node is ready.
   std::string why_not_ready() const;
@@ -42,7 +44,8 @@ class Readiness {
   // What the heartbeats of the peers say.
   struct Others {
     ReturnGate::Heard heard;
-    std::vector<RegionId> serving_regions;  // This does not include the node's own region.
+    std::vector<RegionId> serving_regions;    // This does not include the node's own region.
+    std::vector<RegionId> confirmed_regions;  // These serving regions are not provisional.
     bool has_healthy_node = false;
   };
 
@@ -50,8 +53,8 @@ class Readiness {
   bool has_paused();
   region::HealthReason why_down(const QuorumSurvey::Quorums& quorums, const Others& others);
   void advance_return(const Others& others);
-  bool has_caught_up(const Others& others) const;
-  std::optional<uint64_t> lag_ms(const Others& others) const;
+  ReturnGate::Progress progress_of_return(const Others& others) const;
+  std::optional<uint64_t> lag_behind_ms(const std::vector<RegionId>& regions) const;
   Duration return_wait() const;
   region::HealthReason why_unfit() const;
   bool serves_partitions(std::optional<bool> serves_all);

@@ -361,7 +361,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const auto alone = has_asked ? streams.alone() : wan::Streams::Alone();
   const uint64_t alone_since_ms = alone.oldest ? alone.oldest->wall_ms() : now_ms;
   readiness.update(unserved == 0);
-  const region::HealthReport own_health = readiness.report();
+  const std::optional<uint64_t> lag_ms = readiness.lag_behind_all_ms();
   json regions = json::object();
   for (const topology::Region& region : state.topology.regions) {
     if (region.id == state.region || topology::is_gone(region)) continue;
@@ -420,9 +420,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       // These fields say whether the node serves requests. `atoll dev up` waits until the node does.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
       {"ready", state.host.health.is_ready()},
-      {"health", name_of(own_health.state)},
-      {"health_reason", name_of(own_health.reason)},
-      {"health_lag_ms", own_health.lag_ms ? json(*own_health.lag_ms) : json()},
+      {"health", name_of(state.host.health.state)},
+      {"health_reason", name_of(state.host.health.reason)},
+      {"health_lag_ms", lag_ms ? json(*lag_ms) : json()},
       {"why_not_ready", readiness.why_not_ready()},
       {"ready_with_any_lag", readiness.is_ready_with_any_lag()},
       {"disk_hung", state.host.health.has_hung_disk},

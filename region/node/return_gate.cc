@@ -10,6 +10,8 @@ using region::HealthReason;
 
 namespace {
 constexpr Duration kListenFor = Duration::seconds(3);
+// A serving region may be unready for a moment, as during an election.
+constexpr Duration kServingRegionGoneAfter = Duration::seconds(2);
 // After a pause or a cut, the first heartbeats may have been queued, and describe the time before the outage.
 constexpr Duration kHeartbeatsFreshAfter = Duration::seconds(1);
 constexpr Duration kHoldMax = Duration::seconds(30), kOutageRepeatsWithin = Duration::seconds(60);
@@ -26,28 +28,51 @@ void ReturnGate::note_outage(Instant now) {
   returned_at_.reset();
   outage_seen_ = now;
   why_closed_ = HealthReason::listening;
+  is_confirmed_ = false;
 }
 
-void ReturnGate::advance(Instant now, const Heard& heard, bool has_caught_up, Duration wait_max) {
+void ReturnGate::confirm() {
+  why_closed_ = HealthReason::none;
+  is_confirmed_ = true;
+}
+
+void ReturnGate::advance(Instant now, const Heard& heard, const Progress& progress) {
   if (!returned_at_) returned_at_ = now;
-  if (is_open()) return;
-  const Duration waited = now - *returned_at_;
-  why_closed_ = waited >= wait_max ? HealthReason::none : judge(waited, heard, has_caught_up);
+  if (heard.other_region_serves) serving_heard_ = now;
+  if (is_confirmed_) return;
+  if (heard.own_region_is_confirmed && has_fresh_heartbeats(now)) return confirm();
+  if (!is_open())
+    why_closed_ = judge(now, heard, progress);
+  else if (progress.is_far_behind && !canary("provisional_gate_stays_open"))
+    why_closed_ = HealthReason::region_behind;
+  else if (heard.own_region_is_behind && !heard.other_region_serves)
+    why_closed_ = HealthReason::listening;  // Another node of this region hears more than this node.
+  if (is_open() && progress.has_all_writes) confirm();
 }
 
-HealthReason ReturnGate::judge(Duration waited, const Heard& heard, bool has_caught_up) const {
-  const bool is_fresh = !outage_seen_ || waited >= kHeartbeatsFreshAfter || canary("queued_health_counts");
-  if (heard.own_region_serves && is_fresh) return HealthReason::none;
+bool ReturnGate::has_fresh_heartbeats(Instant now) const {
+  return !outage_seen_ || since_return(now) >= kHeartbeatsFreshAfter || canary("queued_health_counts");
+}
+
+HealthReason ReturnGate::judge(Instant now, const Heard& heard, const Progress& progress) const {
+  const Duration waited = since_return(now);
+  const bool is_fresh = has_fresh_heartbeats(now);
+  if (heard.own_region_serves && !is_fresh) return HealthReason::listening;
+  if (heard.own_region_serves && !progress.is_far_behind && !heard.own_region_is_behind)
+    return HealthReason::none;
   if (!heard.other_region_serves) {
-    const bool has_listened = waited >= kListenFor || (heard.hears_all_regions && is_fresh);
-    return has_listened && !canary("return_awaits_dead_region") ? HealthReason::none
-                                                                : HealthReason::listening;
+    const bool has_listened = (waited >= kListenFor || (heard.hears_all_regions && is_fresh)) &&
+                              now - serving_heard_ >= kServingRegionGoneAfter;
+    const bool peer_hears_more =
+        (heard.own_region_is_behind || heard.own_region_is_unstable) && !canary("deaf_node_opens_gate");
+    return has_listened && !peer_hears_more && !canary("return_awaits_dead_region") ? HealthReason::none
+                                                                                    : HealthReason::listening;
   }
   if (waited < hold_ && hold_ > kHoldMin) return HealthReason::unstable;
-  if (!has_caught_up && !canary("region_returns_behind")) return HealthReason::region_behind;
+  if (!progress.has_caught_up && !canary("region_returns_behind")) return HealthReason::region_behind;
   // A restarted node has forgotten the earlier outages, so it follows the nodes that remember them. It does
   // not report `unstable` itself, because two such nodes would wait for each other.
-  return waited < hold_ || heard.own_region_waits ? HealthReason::listening : HealthReason::none;
+  return waited < hold_ || heard.own_region_is_unstable ? HealthReason::listening : HealthReason::none;
 }
 
 }  // namespace atolldb::node

@@ -3,10 +3,14 @@
 // of docs/internals/replication.md). Applications may have written in another region meanwhile, so they must
 // not come back before this region has those writes. Readiness owns the gate.
 //
+// A gate that opens without the writes of some region is *provisional*. It closes again if that region turns
+// out to be serving, and becomes *confirmed* once the writes have arrived.
+//
 // Invariants:
-// - Only an outage closes the gate. Lag and cuts between regions never do.
-// - The gate stays closed for more than a few seconds only while the node hears a serving region, so some
-//   region with a quorum is always ready.
+// - Only an outage closes a confirmed gate. Lag and cuts between regions never do.
+// - The gate stays closed for more than a few seconds only while the node's region hears a serving region, so
+//   some region with a quorum is always ready.
+// - A provisional gate closes only for a confirmed gate, so two regions never step back for each other.
 
 #include <optional>
 
@@ -19,10 +23,18 @@ class ReturnGate {
  public:
   // What the node hears from its peers. Nodes before format 17 never count as a serving region.
   struct Heard {
-    bool own_region_serves = false;  // The gate of another node of this region is open.
-    bool own_region_waits = false;   // Another node of this region reports HealthReason::unstable.
+    bool own_region_serves = false;        // The gate of another node of this region is open.
+    bool own_region_is_confirmed = false;  // Such a gate is confirmed.
+    bool own_region_is_behind = false;     // Another node of this region reports `region_behind`.
+    bool own_region_is_unstable = false;   // Another node of this region reports `unstable`.
     bool other_region_serves = false;
     bool hears_all_regions = false;  // Every node of the other regions is up.
+  };
+  // The *missed writes* are those that other regions have accepted before the return (see since_return()).
+  struct Progress {
+    bool has_caught_up = false;   // The region has the missed writes of the serving regions, and no lag.
+    bool has_all_writes = false;  // The region has the missed writes of all regions.
+    bool is_far_behind = false;  // The region lacks missed writes of a confirmed region, which reports a lag.
   };
 
   // A new node has had no outage, so it need not prove that it is stable.
@@ -31,12 +43,13 @@ class ReturnGate {
   }
   // Closes the gate. The node calls this for as long as the outage lasts.
   void note_outage(Instant now);
-  // Opens the gate if the return is over. The node calls this while it has a quorum. `has_caught_up` refers
-  // to the time since_return().
-  void advance(Instant now, const Heard& heard, bool has_caught_up, Duration wait_max);
-  void open() { why_closed_ = region::HealthReason::none; }
+  // Opens, closes or confirms the gate. The node calls this while it has a quorum.
+  void advance(Instant now, const Heard& heard, const Progress& progress);
+  // Opens the gate until the next outage.
+  void confirm();
 
   bool is_open() const { return why_closed_ == region::HealthReason::none; }
+  bool is_confirmed() const { return is_confirmed_; }
   region::HealthReason why_closed() const { return why_closed_; }
   // Returns for how long the node has had a quorum since its outage.
   Duration since_return(Instant now) const { return now - returned_at_.value_or(now); }
@@ -44,12 +57,15 @@ class ReturnGate {
  private:
   static constexpr Duration kHoldMin = Duration::seconds(2);
 
-  region::HealthReason judge(Duration waited, const Heard& heard, bool has_caught_up) const;
+  region::HealthReason judge(Instant now, const Heard& heard, const Progress& progress) const;
+  bool has_fresh_heartbeats(Instant now) const;
 
   region::HealthReason why_closed_ = region::HealthReason::listening;
-  std::optional<Instant> returned_at_;  // This is empty until the node has a quorum again.
-  std::optional<Instant> outage_seen_;  // An outage of this process has last been noted at this time.
-  Duration hold_ = kHoldMin;            // While another region serves, a return takes at least this long.
+  bool is_confirmed_ = false;
+  std::optional<Instant> returned_at_;    // This is empty until the node has a quorum again.
+  std::optional<Instant> outage_seen_;    // An outage of this process has last been noted at this time.
+  Instant serving_heard_{INT64_MIN / 2};  // Another region was last known to serve at this time.
+  Duration hold_ = kHoldMin;              // While another region serves, a return takes at least this long.
 };
 
 }  // namespace atolldb::node

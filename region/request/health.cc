@@ -25,7 +25,7 @@ constexpr std::array<ReasonWords, 13> kReasonWords{{
     {"region_behind", "its region is fetching the writes that it missed during an outage"},
     {"unstable", "its region has just had an outage, and waits to see whether it stays up"},
     {"no_quorum", "it cannot reach a quorum of its region"},
-    {"partial_quorum", "some partitions of its region have no quorum, and another region is serving"},
+    {"partial_quorum", "its region has no quorum for some or all writes, and another region is serving"},
 }};
 static_assert(kReasonWords.size() == static_cast<size_t>(HealthReason::partial_quorum) + 1);
 

@@ -35,7 +35,7 @@ enum class HealthReason : uint8_t {
   unstable = 10,  // The region has had outages in quick succession, and waits before it returns.
   // The reasons for `down`
   no_quorum = 11,
-  partial_quorum = 12,  // Some partitions have no quorum, and another region is serving.
+  partial_quorum = 12,  // Some requests have no quorum, and another region is serving.
 };
 
 // The setting `ping` says which PINGs of Redis clients fail while a node is `returning` or `down`.
@@ -53,7 +53,8 @@ struct HealthSigns {
   // These faults are reported even while the node stays `serving` because no other node is healthier.
   bool has_hung_disk = false;
   bool has_expired_certificate = false;
-  bool lacks_quorums = false;  // At least one partition of the region has no quorum.
+  bool lacks_quorums = false;   // At least one partition of the region has no quorum.
+  bool is_provisional = false;  // The region may still lack writes that it has missed (node::ReturnGate).
 
   bool is_ready() const { return state == HealthState::serving; }
   // Returns whether applications should use another region.

@@ -4,6 +4,7 @@
 import os
 import pathlib
 import re
+import signal
 import tempfile
 from contextlib import closing
 from http.client import HTTPConnection
@@ -115,6 +116,23 @@ class Return(HealthTest):
         self.assertEqual(pings(self.connect("eu-1"), 1), ["LOADING"])
         self.wait_for("eu-1", "serving")
         self.assertEqual(self.get("eu-1", "/readyz?lag=1000"), (503, "serving"))
+
+
+class Pause(HealthTest):
+    def test_a_resumed_region_closes_the_connections_that_would_read_old_data(self):
+        self.start(regions="eu,us", nodes=1)
+        pooled = self.connect("eu-1")
+        self.assertEqual(insist(pooled, "SET", "session", "alice"), "OK")
+        pid = self.cluster.processes()["eu-1"]["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            wait_until("us misses eu", lambda: self.cluster.metrics("us-1")["atoll_peers_silent"] == 1)
+            wait_until("the silence counts as lag", lambda: self.get("us-1", "/readyz?lag=4000") == (503, "serving"))
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        with self.assertRaises((EOFError, ConnectionError)):
+            pooled.read()
+        self.wait_for("eu-1", "serving")
 
 
 class HungDisks(HealthTest):

@@ -2,7 +2,8 @@
 
 Each of two regions is `down`, `returning` or `serving`, and knows the last state that it has heard from the other.
 A serving region may accept a write, which the other region then lacks. A returning region waits only for the writes
-from before its return, and only while it hears a serving region. Heartbeats may be late, and links may be cut."""
+from before its return, and only while it hears a serving region. If it opens without those writes, it is
+`provisional`, and steps back when it hears a confirmed region. Heartbeats may be late, and links may be cut and heal."""
 
 import sys
 from itertools import permutations
@@ -11,7 +12,8 @@ from typing import FrozenSet, Iterator, NamedTuple, Tuple
 from state_graph import Graph, report, require
 
 REGIONS = range(2)
-SILENT, DOWN, RETURNING, SERVING = "silent", "down", "returning", "serving"
+SILENT, DOWN, RETURNING, PROVISIONAL, SERVING = "silent", "down", "returning", "provisional", "serving"
+READY = (PROVISIONAL, SERVING)
 # Each scenario gives the numbers of outages, cuts and writes.
 SCENARIOS = {"outages": (3, 0, 2), "a cut": (2, 1, 2)}
 MUTATIONS = {
@@ -19,6 +21,8 @@ MUTATIONS = {
     "a returning region is waited for": "outages",
     "a silent region is waited for": "a cut",
     "lag takes a region out": "a cut",
+    "a provisional region never steps back": "a cut",
+    "provisional regions step back for each other": "a cut",
 }
 
 
@@ -32,6 +36,7 @@ class Region(NamedTuple):
 class State(NamedTuple):
     regions: Tuple[Region, ...] = (Region(),) * len(REGIONS)
     is_cut: bool = False
+    cuts: int = 0
     outages: int = 0
     writes: int = 0
 
@@ -45,9 +50,9 @@ class Model:
         self.mutation = mutation
 
     def must_wait(self, region: Region, index: int) -> bool:
-        awaited = {"a returning region is waited for": (SERVING, RETURNING),
-                   "a silent region is waited for": (SERVING, SILENT),
-                   "a region returns at once": ()}.get(self.mutation, (SERVING,))
+        awaited = {"a returning region is waited for": (*READY, RETURNING),
+                   "a silent region is waited for": (*READY, SILENT),
+                   "a region returns at once": ()}.get(self.mutation, READY)
         return any(other != index and region.heard[other] in awaited for other in region.missed)
 
     def transfers(self, state: State) -> Iterator[Tuple[str, State]]:
@@ -56,14 +61,31 @@ class Model:
             said = SILENT if state.is_cut else sender.state
             heard = receiver.heard[:source] + (said,) + receiver.heard[source + 1:]
             yield f"hear {source} at {target}", state.put(target, receiver._replace(heard=heard))
-            if not state.is_cut and sender.state == SERVING and receiver.state != DOWN:
+            if not state.is_cut and sender.state in READY and receiver.state != DOWN:
                 after = receiver._replace(lacks=receiver.lacks - {source}, missed=receiver.missed - {source})
                 yield f"replicate {source} to {target}", state.put(target, after)
 
+    def revise(self, state: State, index: int) -> Iterator[Tuple[str, State]]:
+        region = state.regions[index]
+        trusted = {"a provisional region never steps back": (),
+                   "provisional regions step back for each other": READY}.get(self.mutation, (SERVING,))
+        ahead = region.missed & region.lacks
+        steps_back = any(region.heard[other] in trusted for other in ahead)
+        require(steps_back or all(region.heard[other] != SERVING for other in ahead),
+                "a region stays ready with old data although it hears a confirmed region")
+        require(not steps_back or any(region.heard[other] == SERVING for other in ahead),
+                "a region steps back for a region that may step back too")
+        if steps_back:
+            yield f"step back {index}", state.put(index, region._replace(state=RETURNING))
+        if not region.missed:
+            yield f"confirm {index}", state.put(index, region._replace(state=SERVING))
+
     def moves(self, state: State) -> Iterator[Tuple[str, State]]:
         yield from self.transfers(state)
-        if self.cuts_max and not state.is_cut:
-            yield "cut", state._replace(is_cut=True)
+        if state.is_cut:
+            yield "heal", state._replace(is_cut=False)
+        elif state.cuts < self.cuts_max:
+            yield "cut", state._replace(is_cut=True, cuts=state.cuts + 1)
         for index, region in enumerate(state.regions):
             if region.state == DOWN:
                 # A missing report counts as unknown, so the region waits for a report of each other region.
@@ -72,12 +94,14 @@ class Model:
             elif state.outages < self.outages_max:
                 yield f"fail {index}", state.put(index, region._replace(state=DOWN))._replace(outages=state.outages + 1)
             if region.state == RETURNING and not self.must_wait(region, index):
-                require(all(region.heard[other] != SERVING for other in region.missed & region.lacks),
+                require(all(region.heard[other] not in READY for other in region.missed & region.lacks),
                         "a region returns with old data although it hears a serving region")
-                yield f"open {index}", state.put(index, region._replace(state=SERVING, missed=frozenset()))
+                yield f"open {index}", state.put(index, region._replace(state=PROVISIONAL))
+            if region.state == PROVISIONAL:
+                yield from self.revise(state, index)
             if region.state == SERVING and region.lacks and self.mutation == "lag takes a region out":
                 yield f"step back {index}", state.put(index, region._replace(state=RETURNING, missed=region.lacks))
-            if region.state == SERVING and state.writes < self.writes_max:
+            if region.state in READY and state.writes < self.writes_max:
                 regions = tuple(one if at == index else one._replace(lacks=one.lacks | {index})
                                 for at, one in enumerate(state.regions))
                 yield f"write at {index}", state._replace(regions=regions, writes=state.writes + 1)

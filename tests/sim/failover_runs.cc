@@ -336,6 +336,8 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: health, hung disks", disks_hang},
       {"failover: health, stays ready", serving_region_stays_ready},
       {"failover: health, survivor dies", survivor_dies_during_return},
+      {"failover: health, cut return", return_is_cut_off},
+      {"failover: health, deaf node", deaf_node_returns},
       {"failover: health, flapping", quorum_flaps},
       {"failover: health, site", cut_off_site_is_down},
       {"failover: sites", sites_survive_faults},

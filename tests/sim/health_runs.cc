@@ -37,6 +37,10 @@ class OutageStage : public Stage {
   void start(std::initializer_list<uint32_t> machines) {
     for (const uint32_t machine : machines) world.start(machine);
   }
+  void cut_from_abroad(uint32_t machine, bool is_cut) {
+    for (uint32_t other = abroad; other < world.machines(); ++other)
+      is_cut ? world.cut(machine, other) : world.join(machine, other);
+  }
   // Writes a backlog abroad, whose last value is that of the key "stock", and slows the links that carry it.
   void write_backlog(int values) {
     for (uint32_t from = abroad; from < world.machines(); ++from)
@@ -81,6 +85,12 @@ void quorum_is_lost_and_returns(uint64_t seed) {
   at.start({1});
   at.expect_return_after_backlog();
 
+  WorldOptions loose = Stage::options(seed, 2, 3);
+  loose.r = loose.w = 1;
+  OutageStage weak(loose);
+  weak.kill({1, 2});
+  expect(weak.reaches(0, HealthState::down, 5), "a node that cannot hold elections is not down");
+
   WorldOptions larger = Stage::options(seed, 2, 5);
   larger.n = 3, larger.r = larger.w = 2, larger.partitions = 32;
   OutageStage partly(larger);
@@ -89,7 +99,7 @@ void quorum_is_lost_and_returns(uint64_t seed) {
   partly.world.run_for(Duration::seconds(5));
   expect(partly.count(HealthState::down) == 3, "a region that lacks some quorums keeps its applications");
   partly.kill({5, 6, 7, 8, 9});
-  partly.world.run_for(Duration::seconds(7));
+  partly.world.run_for(Duration::seconds(8));
   expect(partly.count(HealthState::down) + partly.count(HealthState::returning) == 0,
          "a region with most quorums turns applications away although no other region serves");
 }
@@ -152,15 +162,11 @@ void serving_region_stays_ready(uint64_t seed) {
     expect(at.count(HealthState::serving) == 3, "a restarted node is not ready");
   }
   const auto is_unready = [&] { return at.count(HealthState::serving) < 3; };
-  const auto each_link = [&](const auto& change) {
-    for (uint32_t a = 0; a < 3; ++a)
-      for (uint32_t b = 3; b < 6; ++b) change(a, b);
-  };
-  each_link([&](uint32_t a, uint32_t b) { at.world.cut(a, b); });
+  for (uint32_t i = 0; i < 3; ++i) at.cut_from_abroad(i, true);
   expect(!at.world.run_until(is_unready, Duration::seconds(60)),
          "a region that is cut off is not ready (G2)");
   at.write_backlog(100);
-  each_link([&](uint32_t a, uint32_t b) { at.world.join(a, b); });
+  for (uint32_t i = 0; i < 3; ++i) at.cut_from_abroad(i, false);
   expect(!at.world.run_until(is_unready, Duration::seconds(30)), "lag takes a serving region out");
   at.kill({2});
   at.expect_in_service(10, "after one node has died");
@@ -184,6 +190,33 @@ void survivor_dies_during_return(uint64_t seed) {
              [&] { return at.count(HealthState::serving) > 0 || at.state(3) == HealthState::serving; },
              Duration::seconds(6)),
          "no region is ready after all regions have restarted");
+}
+
+void return_is_cut_off(uint64_t seed) {
+  OutageStage at(seed);
+  at.kill({0, 1, 2});
+  at.write_backlog(250);
+  at.start({0, 1, 2});
+  at.world.run_for(Duration::seconds(3));
+  for (uint32_t i = 0; i < 3; ++i) at.cut_from_abroad(i, true);
+  expect(at.reaches(0, HealthState::serving, 8), "a returning region that is cut off is not ready (G2)");
+  for (uint32_t i = 0; i < 3; ++i) at.cut_from_abroad(i, false);
+  expect(at.world.run_until([&] { return at.count(HealthState::returning) == 3; }, Duration::seconds(5)),
+         "a region keeps its applications although a serving region has the writes that it has missed");
+  at.expect_return_after_backlog();
+}
+
+void deaf_node_returns(uint64_t seed) {
+  OutageStage at(seed);
+  at.kill({0, 1, 2});
+  at.write_backlog(200);
+  at.cut_from_abroad(2, true);
+  at.start({0, 1, 2});
+  expect(!at.world.run_until([&] { return at.count(HealthState::serving) > 0; }, Duration::seconds(7),
+                             Duration::millis(20)),
+         "a node that hears no other region is ready with old data");
+  at.cut_from_abroad(2, false);
+  expect(at.wait([&] { return at.count(HealthState::serving) == 3; }), "the region does not return");
 }
 
 void quorum_flaps(uint64_t seed) {

@@ -18,6 +18,10 @@ void disks_hang(uint64_t seed);
 void serving_region_stays_ready(uint64_t seed);
 // A region is ready within 6 s after the survivor has died, and after all regions have restarted.
 void survivor_dies_during_return(uint64_t seed);
+// A region whose return is cut off is ready, and steps back when the serving region is heard again.
+void return_is_cut_off(uint64_t seed);
+// A node that hears no other region waits with the rest of its returning region.
+void deaf_node_returns(uint64_t seed);
 // A region whose quorum comes and goes every 5 s returns at most three times in two minutes.
 void quorum_flaps(uint64_t seed);
 // A site of a stretched cluster is `down` while it is cut off, and is never `returning`.

@@ -11,8 +11,6 @@ tests:
   - {series: 'atoll_conflicts_lost{instance="well"}', values: '3x240'}
   - {series: 'atoll_conflicts_total{instance="well",state="open"}', values: '3x240'}
   - {series: 'atoll_ready{instance="well"}', values: '1x240'}
-  - {series: 'atoll_ready{instance="returning"}', values: '0x240'}
-  - {series: 'atoll_health{instance="returning",state="returning",reason="region_behind"}', values: '1x240'}
   - {series: 'atoll_disk_full{instance="well"}', values: '0x240'}
   - {series: 'atoll_has_reserve{instance="well"}', values: '1 0 1x238'}  # a checkpoint
   - {series: 'atoll_disk_bytes{instance="well"}', values: '100000000000x240'}

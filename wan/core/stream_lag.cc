@@ -233,9 +233,13 @@ uint64_t Streams::round_trip_ms(RegionId region) const {
 }
 
 std::optional<uint64_t> Streams::excess_lag_ms(RegionId region) const {
-  const auto is_of_region = [&](const auto& report) { return port_.region_of(report.first) == region; };
-  if (std::ranges::none_of(reported_lags_, is_of_region)) return std::nullopt;
-  const uint64_t ms = behind_ms(region);
+  std::optional<Instant> heard;
+  for (const auto& [node, report] : reported_lags_)
+    if (port_.region_of(node) == region) heard = std::max(heard.value_or(report.heard), report.heard);
+  if (!heard) return std::nullopt;
+  // Just after a cut, the region is up again, but its latest report is from before the cut.
+  const Duration overdue = std::max(now_.monotonic - *heard - kSweepEvery * 2, Duration{});
+  const uint64_t ms = std::max(behind_ms(region), static_cast<uint64_t>(overdue.as_millis()));
   return ms - std::min(ms, round_trip_ms(region));
 }
 

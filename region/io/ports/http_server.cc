@@ -348,7 +348,7 @@ http::Answer HttpServer::answer(Connection& connection) {
   if (is_health_check(connection.call) && must_use_tls(connection, *access))
     return answer_health_check(connection);
   // A load balancer sends the client's next connection to a node that can serve it.
-  if (health_ == HealthState::down && !asks_for_node(connection.call)) connection.call.keep_alive = false;
+  if (HealthSigns{health_}.is_out() && !asks_for_node(connection.call)) connection.call.keep_alive = false;
   Caller caller = sign_in(connection, *access);
   if (caller.refusal) return std::move(*caller.refusal);
   if (output_bytes_ > limits_.output_bytes_all_max && !is_probe(connection.call)) return unread();

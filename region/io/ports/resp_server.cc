@@ -21,8 +21,6 @@ constexpr size_t kScratchBytes = 64u << 10;
 constexpr int kReadsATurn = 4;  // the most reads of one connection in one iteration of the event loop
 constexpr int kEventsATurn = 512, kAcceptedATurn = 64;
 constexpr Duration kTick = Duration::seconds(1);
-// Load balancers keep established connections, so a node that stays `down` closes those connections once.
-constexpr uint64_t kDismissAtDownSeconds = 5;
 
 }  // namespace
 
@@ -345,20 +343,18 @@ void RespServer::tick(Instant now) {
   if (!slowed_.empty()) resume_slowed(now);
   if (pipelines_until_) stop_finished_pipelines();
   if (node_.sentinel != nullptr && node_.sentinel->map().has_changed) announce_sentinel_events();
+  follow_health(now);
   if (now < next_tick_) return;
   next_tick_ = now + kTick;
   counted_.commands_a_second = counted_.commands - std::exchange(commands_before_, counted_.commands);
   if (!accepting_) watch_listener();
   using Dismissal = resp::Sentinel::Dismissal;
   const Dismissal dismissal = node_.sentinel != nullptr ? node_.sentinel->take_dismissal() : Dismissal::none;
-  down_seconds_ = node_.health().state == HealthState::down ? down_seconds_ + 1 : 0;
-  const auto is_dismissed = [&](const resp::Session& session) {
-    return (down_seconds_ == kDismissAtDownSeconds && follows_health(session, node_)) ||
-           (dismissal != Dismissal::none && node_.sentinel->is_dismissed(session, dismissal));
-  };
   for (const auto& peer : peers_) {
     if (peer == nullptr) continue;
-    if (peer->is_open() && is_dismissed(peer->connection.session())) peer->connection.stop();
+    if (dismissal != Dismissal::none && peer->is_open() &&
+        node_.sentinel->is_dismissed(peer->connection.session(), dismissal))
+      peer->connection.stop();
     peer->connection.tick(now, peer->asked);
     took(*peer);
     if (peer->is_open()) look_after(*peer);

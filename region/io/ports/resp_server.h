@@ -174,6 +174,8 @@ class RespServer {
 
   // -- resp_subscribers.cc
   void deliver(const pubsub::Message& message, const pubsub::Subscriptions& subscriptions);
+  void follow_health(Instant now);
+  void dismiss_clients(Instant connected_until);
   void announce_sentinel_events();
   void push(Peer& peer, BytesView message);
   void wake_caches();
@@ -215,7 +217,9 @@ class RespServer {
   size_t output_bytes_ = 0;                   // the sum of `output_bytes` over all connections
   size_t pushed_bytes_ = 0;                   // bytes published since the last bound_unread_messages()
   Instant now_, next_tick_, started_;
-  uint64_t down_seconds_ = 0;               // This many ticks in a row have found the node `down`.
+  // The node was last in service at this time. This is empty before that, and once those clients are gone.
+  std::optional<Instant> in_service_at_;
+  std::optional<Instant> dismiss_at_;       // This is set while the node is `down`.
   std::optional<Instant> pipelines_until_;  // This is set while a drain waits for pipelines.
   struct Redirecting {
     Instant began, heard, looked;

@@ -61,11 +61,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   };
 
   // One row for each diagnosis, in the order in which `atoll status` prints them.
-  // An incident that makes the status fail already explains why its nodes are down.
-  const auto explains = [](const Unserved::OfRegion& region) { return region.refuses_requests; };
-  if (std::ranges::none_of(unserved.regions, explains) &&
-      std::ranges::count(survey.sites, Site::State::cut_off, &Site::state) == 0)
-    add(Severity::failure, find_down_nodes(nodes), "Check the network and the disks of this region.");
+  add(Severity::failure, find_down_nodes(nodes),
+      "Check the nodes, the network and the disks of this region.");
   add(Severity::failure, find_hung_disks(nodes));
   add(Severity::failure, find_stalled_recoveries(nodes));
   add(Severity::failure, find_lost_writes(nodes));
