@@ -72,6 +72,10 @@ void Readiness::update(std::optional<bool> serves_all) {
     served_at_.reset();
   else if (!serves_partitions(serves_all))
     avoid = HealthReason::partitions_unserved;
+  // The clients of a stretched cluster's site would reach the other sites over the same slow links.
+  if (avoid == HealthReason::none && others.has_healthy_node && !state.topology.is_stretched() &&
+      node_.fitness().slow_watch().is_slow(state.self))
+    avoid = HealthReason::slow_links;
   if (others.has_healthy_node && fault_of(health) != HealthReason::none && avoid != HealthReason::stopping)
     avoid = fault_of(health);
 

@@ -12,7 +12,7 @@ struct ReasonWords {
   std::string_view name, phrase;
 };
 // The index is the number of the HealthReason.
-constexpr std::array<ReasonWords, 13> kReasonWords{{
+constexpr std::array<ReasonWords, 14> kReasonWords{{
     {"none", "it serves"},
     {"stopping", "it is stopping, or is leaving the cluster"},
     {"joining", "it is still joining its cluster, or is resyncing from its peers"},
@@ -26,8 +26,9 @@ constexpr std::array<ReasonWords, 13> kReasonWords{{
     {"unstable", "its region has just had an outage, and waits to see whether it stays up"},
     {"no_quorum", "it cannot reach a quorum of its region"},
     {"partial_quorum", "its region has no quorum for some or all writes, and another region is serving"},
+    {"slow_links", "its links to the other nodes of its region have a lasting delay"},
 }};
-static_assert(kReasonWords.size() == static_cast<size_t>(HealthReason::partial_quorum) + 1);
+static_assert(kReasonWords.size() == static_cast<size_t>(HealthReason::slow_links) + 1);
 
 ReasonWords words_of(HealthReason reason) {
   const auto index = static_cast<size_t>(reason);

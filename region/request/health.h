@@ -29,6 +29,7 @@ enum class HealthReason : uint8_t {
   partitions_unserved = 5,
   disk_hung = 6,
   certificate_expired = 7,
+  slow_links = 13,
   // The reasons for `returning`
   listening = 8,  // The node does not know yet whether its region has missed writes.
   region_behind = 9,

@@ -90,6 +90,7 @@ class SlowNode(ClusterTest):
             proxy.delay_s = 0.4
             wait_until("eu-1 is slow", lambda: "\natoll_slow_node 1\n" in metrics())
             wait_until("eu-1 has handed its partitions over", lambda: not coordinates())
+            wait_until("eu-1 turns clients away", lambda: 'state="avoid",reason="slow_links"' in metrics())
             self.assertIn('atoll_peer_round_trip_seconds{peer="eu-2"}', metrics())
             wait_until("the status names eu-1",
                        lambda: "eu-1 has slow links" in nodes.atoll("status", "-t", file, check=False).stdout)

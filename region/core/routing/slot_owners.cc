@@ -92,7 +92,8 @@ void SlotOwners::tick() {
 
 void SlotOwners::update_own_leads(View& view) {
   const HealthReason reason = node_.host.health.reason;
-  const bool is_faulty = reason == HealthReason::disk_hung || reason == HealthReason::certificate_expired;
+  const bool is_faulty = reason == HealthReason::disk_hung || reason == HealthReason::certificate_expired ||
+                         reason == HealthReason::slow_links;
   const bool withdraws = node_.host.withdraws || node_.leaving || node_.unneeded || is_faulty ||
                          node_.configurations.protection().refuses_clients();
   bool has_changed = std::exchange(own_.withdraws, withdraws) != withdraws;
