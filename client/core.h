@@ -254,6 +254,7 @@ class Core {
   void begin_trial_read(Instant now, RegionWatch::TrialRead&& read);
   void end_trial_read(const Slot& slot, const region::Response& response);
   bool is_lost(RegionId region) const;
+  bool has_failed(RegionId region) const;
   void blame_region(Instant now, const Slot& slot);
   bool may_move(const Slot& slot) const;
   bool may_ask(const Slot& slot, RegionId id) const;

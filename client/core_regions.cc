@@ -93,6 +93,18 @@ bool Core::is_lost(RegionId region) const {
   });
 }
 
+// Silence proves no failure, because an overloaded machine silences healthy nodes too.
+bool Core::has_failed(RegionId region) const {
+  const topology::Region& found = topology_->region(region);
+  size_t disconnected = 0;
+  for (const NodeNumber node : found.nodes) {
+    const Link& link = links_[first_link_of(node)];
+    if (link.lacks_quorum) return true;
+    if (link.state != LinkState::up) ++disconnected;
+  }
+  return disconnected == found.nodes.size() || disconnected + std::max(found.r, found.w) > found.n;
+}
+
 void Core::blame_region(Instant now, const Slot& slot) {
   if (!config_.any_region || slot.target.node || slot.target.region || !has_region(*topology_, slot.region))
     return;
@@ -181,6 +193,7 @@ bool Core::give_up_open_write(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   const bool may_be_answered = slot.state == State::sent && !slot.maybe_happened && !links_[slot.link].silent;
   if (may_be_answered || now < slot.called_at + kOpenWriteWait || regions_.has_left(regions_.current()) ||
+      !has_failed(slot.region) ||
       slot.deadline > slot.called_at + Duration::millis(region::kDeadlineDefaultMs))
     return false;
   if (slot.state == State::sent) leave_open(slot);

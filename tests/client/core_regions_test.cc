@@ -211,6 +211,20 @@ TEST_CASE("client regions: a write is open in a failed region, its caller is fre
   if (!is_patient) CHECK(w.last().outcome == Outcome::unknown);
 }
 
+TEST_CASE("client regions: a busy region is silent for three seconds, an open write learns its outcome") {
+  Roaming w;
+  w.guarding = region::Guarding::all;
+  CHECK(w.serve() == "eu");
+  for (const NodeNumber node : w.topology.region(kEu).nodes) w.mute.insert(node);
+  w.submit(set());
+  const auto write = w.next_sent();
+  w.pass(Duration::seconds(3));
+  CHECK(w.core.is_away(kEu));
+  CHECK_FALSE(w.answers.back());
+  w.answer(write, done());
+  CHECK(w.last().outcome == Outcome::done);
+}
+
 TEST_CASE("client regions: a region falls silent, calls go on elsewhere within a second") {
   Roaming w;
   CHECK(w.serve() == "eu");
