@@ -123,19 +123,28 @@ void Links::open(LinkId id, const topology::Address& address, const std::string&
   link.node_key = node_key;
   open_.push_back(id.index);
   const topology::Address named = key_.public_key.empty() ? address : topology::keyed_client(address);
-  if (const auto at = resolver_.find(link.opening, named)) connect(id, *at);
+  if (link.lookup.address != named.text()) link.lookup = {named.text(), link.opening};
+  const auto at = resolver_.find(link.lookup.tag, named);
+  link.awaits_address = !at;
+  if (at) connect(id, *at);
 }
 
 void Links::take_addresses() {
   for (const topology::FoundAddress& found : resolver_.take()) {
-    const auto wants = [&](uint32_t index) { return links_[index].opening == found.of; };
+    const auto wants = [&](uint32_t index) {
+      return links_[index].awaits_address && links_[index].lookup.tag == found.of;
+    };
     const auto index = std::find_if(open_.begin(), open_.end(), wants);
     if (index == open_.end()) continue;
+    Link& link = links_[*index];
+    link.awaits_address = false;
     if (found.address) {
+      link.lookup_fault = found.fault;
+      link.is_unproven = !found.fault.empty() && key_.public_key.empty();
       connect(LinkId{*index}, *found.address);
       continue;
     }
-    links_[*index].failed = found.address.error().message;
+    link.failed = found.address.error().message;
     opened_.push_back(*index);
   }
 }
@@ -182,17 +191,21 @@ void Links::close(LinkId id) {
     zmq_close(link.dealer);
   }
   if (link.monitor != nullptr) zmq_close(link.monitor);
-  const bool connected = link.connected || link.tcp_fd >= 0;
-  link = Link();
-  link.connected = connected;
+  Link closed;
+  closed.connected = link.connected || link.tcp_fd >= 0;
+  closed.lookup = std::move(link.lookup);
+  link = std::move(closed);
   std::erase(open_, id.index);
 }
 
 void Links::lose(LinkId id, const Error& why, Handler& handler) {
   read_frames(id, handler);  // answers that came before the end count
   if (links_[id.index].dealer == nullptr) return;
+  Error error = why;
+  if (!lookup_fault(id).empty())
+    error.message += " (the last working address was used: " + lookup_fault(id) + ")";
   close(id);
-  handler.on_down(id, why);
+  handler.on_down(id, error);
 }
 
 bool Links::stuck(LinkId link) const { return !links_[link.index].stuck.empty(); }
@@ -294,12 +307,14 @@ void Links::read_monitor(LinkId id, Handler& handler) {
     uint16_t number = 0;
     if (event.bytes().size() < sizeof number + sizeof(int)) continue;
     std::memcpy(&number, event.bytes().data(), sizeof number);
-    if (number == ZMQ_EVENT_CONNECTED)
+    if (number == ZMQ_EVENT_CONNECTED) {
       std::memcpy(&links_[id.index].tcp_fd, event.bytes().data() + sizeof number, sizeof(int));
-    else if (number == ZMQ_EVENT_HANDSHAKE_SUCCEEDED)
+    } else if (number == ZMQ_EVENT_HANDSHAKE_SUCCEEDED) {
+      resolver_.note_working(links_[id.index].lookup.tag);
       handler.on_up(id);
-    else if ((number & kMonitoredEvents) != 0)
+    } else if ((number & kMonitoredEvents) != 0) {
       return lose(id, meaning(number), handler);
+    }
   }
 }
 

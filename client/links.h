@@ -3,7 +3,9 @@
 // connection is sent on a new one (ZeroMQ would keep and repeat it). A link is up when its handshake is
 // complete, and down as soon as the connection is closed or refused; a monitor socket tells.
 //
-// Host names are looked up elsewhere: ZeroMQ would ask for them on the thread that serves all links.
+// Host names are looked up elsewhere: ZeroMQ would ask for them on the thread that serves all links. While a
+// name does not resolve, a link uses the address at which that name has last worked. Another server may have
+// that address by now. The handshake of a client with a key rules that out, and otherwise the owner has to.
 //
 // One thread owns it.
 
@@ -44,6 +46,11 @@ class Links {
   // Requires: closed. on_up or on_down follows from poll(). `address`: for clients without a key; those with
   // one connect above it. `node_key`: the node's public key, which only they need.
   void open(LinkId link, const topology::Address& address, const std::string& node_key = {});
+  // Returns whether the link has reached a last working address, and nothing has proved who listens there.
+  bool is_unproven(LinkId link) const { return links_[link.index].is_unproven; }
+  void note_proven(LinkId link) { links_[link.index].is_unproven = false; }
+  // Returns why the open link uses a last working address, or an empty string.
+  const std::string& lookup_fault(LinkId link) const { return links_[link.index].lookup_fault; }
   // Closes without an on_down.
   void close(LinkId link);
   // Keeps the frame when ZeroMQ has no room now; on_writable follows. Requires: open and not stuck.
@@ -60,9 +67,17 @@ class Links {
   bool poll(int wake_fd, Duration timeout, Handler& handler);
 
  private:
+  // The resolver keeps an entry for each tag, so a link keeps its tag until its address changes.
+  struct Lookup {
+    std::string address;
+    uint64_t tag = 0;
+  };
   struct Link {
-    uint64_t opening =
-        0;  // numbers the calls of open(): an address may be found when nobody needs it any more
+    uint64_t opening = 0;  // numbers the calls of open()
+    Lookup lookup;         // close() keeps this value
+    bool awaits_address = false;
+    bool is_unproven = false;
+    std::string lookup_fault;
     void* dealer = nullptr;
     void* monitor = nullptr;
     int dealer_fd = -1, monitor_fd = -1;
@@ -88,7 +103,8 @@ class Links {
 
   void* context_;
   const ClientKey key_;
-  topology::Resolver resolver_;
+  topology::WorkingAddresses working_;
+  topology::Resolver resolver_{topology::find_address, &working_};
   std::vector<Link> links_;
   std::vector<uint32_t> open_;    // links with sockets, or that wait for their address
   std::vector<uint32_t> opened_;  // since the last poll()

@@ -7,6 +7,7 @@
 #include <zmq.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
@@ -50,6 +51,16 @@ Instant monotonic_now() {
   return {std::chrono::duration_cast<std::chrono::nanoseconds>(
               std::chrono::steady_clock::now().time_since_epoch())
               .count()};
+}
+
+// Returns whether `frame` holds the reply of this very node to a request for its topology.
+bool comes_from(BytesView frame, const topology::Topology& cluster, const topology::Node& node) {
+  const auto responses = region::decode_responses(frame);
+  if (!responses || responses->empty() || responses->front().node != node.number) return false;
+  const auto revision = region::decode_revision(responses->front().value);
+  if (!revision || revision->file.digest != cluster.digest) return false;
+  const topology::Node* const found = revision->file.find(node.number);
+  return found != nullptr && (node.public_key.empty() || found->public_key == node.public_key);
 }
 
 }  // namespace
@@ -225,6 +236,25 @@ void Loop::take_topology(const region::Response& response) {
   present_hash_ = revision->file.file_hash();
 }
 
+// The core regards the link as opening until the reply has come, so no call reaches another cluster.
+void Loop::ask_for_identity(LinkId link) {
+  const region::Request request{.correlation = 1, .op = region::Op::file, .deadline_ms = kTopologyDeadlineMs};
+  links_.send(link, region::encode_client_requests(std::array{&request}, present_->placement.by_slots));
+}
+
+void Loop::check_identity(LinkId link, BytesView frame) {
+  if (!comes_from(frame, *present_, *present_->find(core_.node_of(link))))
+    return drop(link, "the server at the last working address has not proved to be this node; " +
+                          links_.lookup_fault(link));
+  links_.note_proven(link);
+  on_up(link);
+}
+
+void Loop::drop(LinkId link, const std::string& why) {
+  links_.close(link);
+  core_.handle_link_down(now_, link, why);
+}
+
 void Loop::run() {
   block_signals();
   while (!stopping_) {
@@ -251,6 +281,7 @@ void Loop::run() {
 }
 
 void Loop::on_up(LinkId link) {
+  if (links_.is_unproven(link)) return ask_for_identity(link);
   core_.handle_link_up(now_, link);
   flush(link);
 }
@@ -264,12 +295,9 @@ void Loop::on_writable(LinkId link) { flush(link); }
 
 void Loop::on_frame(LinkId link, BytesView frame) {
   now_ = monotonic_now();
+  if (links_.is_unproven(link)) return check_identity(link, frame);
   auto responses = region::decode_responses(frame);
-  if (!responses) {
-    links_.close(link);
-    core_.handle_link_down(now_, link, responses.error().message);
-    return;
-  }
+  if (!responses) return drop(link, responses.error().message);
   for (region::Response& response : *responses) core_.handle_response(now_, link, std::move(response));
 }
 

@@ -56,6 +56,9 @@ class Loop final : private Links::Handler {
   void look_for_progress();
   void ask_for_topology();
   void take_topology(const region::Response& response);
+  void ask_for_identity(LinkId link);
+  void check_identity(LinkId link, BytesView frame);
+  void drop(LinkId link, const std::string& why);
   void wake();
 
   void on_up(LinkId link) override;

@@ -23,6 +23,7 @@ namespace {
 
 constexpr size_t kThreadsMax = 8;  // Slow lookups block at most this many threads.
 constexpr std::chrono::seconds kLookupPatience{1};
+constexpr std::chrono::seconds kLateAnswerLasts{60};  // After that, the address may belong to somebody else.
 using Clock = std::chrono::steady_clock;
 
 Result<sockaddr_storage> ask_system(const Address& named, int flags) {
@@ -99,8 +100,9 @@ struct Resolver::Shared {
   std::vector<Request> requests;
   // Requests for the same address share a lookup, so a silent name server cannot make these grow.
   std::deque<Address> wanted;
-  std::set<std::string> unanswered;              // the addresses that are wanted, or are being looked up
-  std::map<std::string, sockaddr_storage> late;  // the answers that have come after their requests' fallback
+  std::set<std::string> unanswered;  // the addresses that are wanted, or are being looked up
+  // These answers have come after their requests' fallback, and count until the given time.
+  std::map<std::string, std::pair<sockaddr_storage, Clock::time_point>> late;
   size_t threads = 0;
 };
 
@@ -129,7 +131,7 @@ void Resolver::Shared::tell(const Address& named, const Result<sockaddr_storage>
     request.due = {};
     is_awaited = true;
   }
-  if (answer && !is_awaited) late[named.text()] = *answer;
+  if (answer && !is_awaited) late[named.text()] = {*answer, Clock::now() + kLateAnswerLasts};
   set_timer();
 }
 
@@ -166,8 +168,8 @@ std::optional<sockaddr_storage> Resolver::find(uint64_t of, const Address& named
   const std::lock_guard lock(shared_->mutex);
   shared_->requests.push_back(std::move(request));
   shared_->set_timer();
-  if (const auto late = shared_->late.extract(named.text())) {
-    shared_->tell(named, late.mapped());
+  if (const auto late = shared_->late.extract(named.text()); late && Clock::now() < late.mapped().second) {
+    shared_->tell(named, late.mapped().first);
     return std::nullopt;
   }
   if (!shared_->unanswered.insert(named.text()).second) return std::nullopt;

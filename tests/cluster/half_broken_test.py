@@ -3,6 +3,7 @@
 
 import contextlib
 import http.client
+import json
 import os
 import queue
 import socket
@@ -12,8 +13,9 @@ import threading
 import time
 import unittest.mock
 from pathlib import Path
+from typing import Any
 
-from cluster import LONG_RUN, WAIT_SECONDS_MAX, ClusterTest, main, wait_until
+from cluster import ATOLL, LONG_RUN, WAIT_SECONDS_MAX, ClusterTest, main, wait_until
 from installation import Installation
 
 NAME_FILES = os.environ.get("NAME_FILES", "build/tests/cluster/libname_files.so")
@@ -167,6 +169,50 @@ class NameServerFails(ClusterTest):
         self.await_links()
         self.write_in_both_regions("during")
         self.assertIn("no name server has answered", self.nodes.log("eu-1"))
+
+
+class LibraryWithoutNames(ClusterTest):
+    """`atoll shell` is a long-lived client of the C++ library."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.nodes = nodes = self.enterContext(Installation())
+        os.mkdir(nodes.path("names"))
+        self.enterContext(unittest.mock.patch.dict(os.environ, ATOLL_NAMES=nodes.path("names"),
+                                                   LD_PRELOAD=os.path.abspath(NAME_FILES)))
+        self.text = Path(nodes.path(nodes.topology("numbers.toml", "eu-1"))).read_text()
+        nodes.write("names.toml", self.text.replace('"127.0.0.1"', '"eu-1.test"'))
+        nodes.write("names/eu-1.test", "127.0.0.1")
+        nodes.start("eu-1", "names.toml")
+        self.shell = self.enterContext(subprocess.Popen([ATOLL, "shell", "-t", nodes.path("names.toml")], text=True,
+                                                        bufsize=1, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        wait_until("the first write succeeds", lambda: self.call("set name ada")["outcome"] == "done")
+        wait_until("eu-1 has stored its address", lambda: os.path.exists(nodes.path("eu-1", "addresses")))
+        os.remove(nodes.path("names", "eu-1.test"))
+
+    def call(self, line: str) -> Any:
+        assert self.shell.stdin and self.shell.stdout
+        self.shell.stdin.write(line + " --deadline 1000 --json\n")  # A call with other options would get a new client.
+        return json.loads(self.shell.stdout.readline())
+
+    def test_the_node_restarts_and_the_client_reconnects(self) -> None:
+        self.nodes.start("eu-1", "names.toml")
+        wait_until("the client has reconnected", lambda: self.call("get name").get("value") == "ada")
+
+    def test_another_cluster_has_the_address_and_gets_no_write(self) -> None:
+        self.nodes.kill("eu-1")
+        self.nodes.wipe("eu-1")
+        self.nodes.write("other.toml", self.text.replace('name = "test"', 'name = "other"'))
+        self.nodes.start("eu-1", "other.toml")
+        self.nodes.wait_until_ready("eu-1")
+
+        def is_refused() -> bool:
+            reply = self.call("set name grace")
+            self.assertEqual(reply["outcome"], "rejected")
+            return "has not proved to be this node" in str(reply)
+
+        wait_until("the client has refused the server", is_refused)
+        self.assertIsNone(self.nodes.call("eu-1", "GET", "name"))
 
 
 class Certificates(ClusterTest):
