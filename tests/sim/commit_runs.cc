@@ -501,6 +501,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: sessions, sync", sessions_read_after_sync},
       {"commit: sessions, restart", sessions_outlast_restart},
       {"commit: sessions, failover", sessions_outlast_failover},
+      {"commit: sessions, lost disks", sessions_notice_lost_disks},
       {"commit: sessions, tokens", tokens_hurry_rounds},
       {"commit: sessions, deposed", round_of_deposed_coordinator},
       {"commit: sessions, power loss", round_outlasts_power_loss},

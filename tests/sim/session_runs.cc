@@ -7,6 +7,7 @@
 
 #include "tests/region/frames.h"
 #include "tests/sim/replica_stage.h"
+#include "wan/core/message.h"
 
 namespace atolldb::sim {
 
@@ -173,6 +174,30 @@ void sessions_outlast_failover(uint64_t seed) {
     s.power_off(SessionStage::kHome);
     s.world.kill(first, false);
     expect(s.serves(ignorant, "key", stamp), "a failover makes a region refuse a session");
+  }
+}
+
+// The link delivers watermarks, but no updates, until the home region loses all its disks. The idle
+// partitions have even reached those watermarks.
+void sessions_notice_lost_disks(uint64_t seed) {
+  SessionStage s(SessionStage::layout(seed, 2, 4));
+  const uint64_t delivered = s.begin_session(0, region::Op::set, "key", "old").seen;
+  s.world.run_for(Duration::seconds(3));
+  s.world.network().loses = [](uint32_t from, uint32_t to, BytesView frame) {
+    return from < 3 && to >= 3 && testing::has(frame, wan::MessageType::batch);
+  };
+  const uint64_t lost = s.begin_session(0, region::Op::set, "key", "new").seen;
+  s.world.run_for(Duration::millis(2'200));
+  s.power_off(SessionStage::kHome);
+  s.world.network().loses = {};
+  for (const uint32_t machine : SessionStage::kHome) s.world.wipe(machine);
+  for (const uint32_t machine : SessionStage::kHome) s.world.start(machine);
+  expect(s.wait([&] { return s.world.serving() && s.holders("key", "old") == 6; }),
+         "the region does not return with the older value");
+  s.warm_up();
+  for (const uint32_t machine : {0U, 3U}) {
+    expect(!s.serves(machine, "key", lost), "a session does not read its write");
+    expect(s.serves(machine, "key", delivered), "a session is refused whose write has survived");
   }
 }
 

@@ -11,6 +11,7 @@ void sessions_read_after_election(uint64_t seed);
 void sessions_read_after_sync(uint64_t seed);
 void sessions_outlast_restart(uint64_t seed);
 void sessions_outlast_failover(uint64_t seed);
+void sessions_notice_lost_disks(uint64_t seed);
 void tokens_hurry_rounds(uint64_t seed);
 void round_of_deposed_coordinator(uint64_t seed);
 void round_outlasts_power_loss(uint64_t seed);

@@ -313,13 +313,17 @@ struct Position {
   bool vouches = false;   // The sender knows that its own disk is current (OwnStart::vouches, rule 39).
   // This identifies the process that had `known_start`, or is 0.
   uint32_t known_random = 0;
+  // These are the watermarks of the asker's region that the sender's partitions have reached. Only an asker
+  // with an empty disk gets them, from format 17 on, and only if `marked` is set.
+  std::vector<std::pair<PartitionId, crdt::Hlc>> covered = {};
   void fields(auto& io) {
     io(start, random, known_start, known_position.value, highest_start, running);
-    const bool with_vouches = vouches || known_random != 0;
+    const bool with_random = known_random != 0 || !covered.empty(), with_vouches = vouches || with_random;
     io.behind(marked != crdt::Hlc{} || has_data || with_vouches, marked);
     io.behind(has_data || with_vouches, has_data);
     io.behind(with_vouches, vouches);
-    io.behind(known_random != 0, known_random);
+    io.behind(with_random, known_random);
+    io.behind(!covered.empty(), covered);
   }
 };
 struct Witnessed {                    // Tells a running node what the sender has heard from it (rule 102).

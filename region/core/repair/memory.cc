@@ -77,6 +77,10 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   answer.vouches = own_.vouches;
   if (!peer.local) {
     answer.marked = highest_marker(peer.region);
+    if (hello.disk_start == 0 && answer.marked != crdt::Hlc{} &&
+        node_.compatibility.allows(Feature::node_watermarks))
+      for (const Partition* partition : partitions_())
+        answer.covered.emplace_back(partition->id, partition->remote.covered_of(peer.region));
     answer.has_data =
         std::ranges::any_of(partitions_(), [](Partition* one) { return !one->data().clock().empty(); });
   }
@@ -133,6 +137,22 @@ crdt::Hlc Memory::highest_marker(RegionId region) const {
   return highest;
 }
 
+// Returns the timestamp up to which other regions have all that this region has shown. A token stands for all
+// partitions, so the partition that lags most decides. Before format 17, other regions report only the
+// highest watermark that they have heard, which may be ahead of the updates that they have.
+crdt::Hlc Memory::delivered_until() const {
+  if (covered_.empty() || canary("gap_begins_at_heard_watermark")) return marked_;
+  return std::ranges::min(covered_);
+}
+
+// Returns whether a further answer of another region could shorten the history gap that this node would log.
+bool Memory::awaits_word_of_watermarks() const {
+  return own_.gap == HistoryGap::undecided() && !covered_.empty() &&
+         std::ranges::any_of(peers_.all(), [this](const auto& one) {
+           return !one.second.local && !agreed_.contains(one.first);
+         });
+}
+
 void Memory::on_position(NodeNumber from, const Position& position) {
   // Other regions treat all timestamps below this region's watermark as covered. New timestamps must be
   // higher, even if this region has lost its disks and its wall clock is behind.
@@ -167,6 +187,9 @@ void Memory::on_position(NodeNumber from, const Position& position) {
   const uint32_t beyond = disk_start_ == 0 && position.highest_start > 0 ? kStartsUnheard : 1;
   own_.start = std::max(own_.start, position.highest_start + beyond);
   agreed_.insert(from);
+  if (!position.covered.empty()) covered_.resize(node_.topology.placement.partitions);
+  for (const auto& [id, stamp] : position.covered)
+    if (raw(id) < covered_.size()) covered_[raw(id)] = std::max(covered_[raw(id)], stamp);
   const Peer& peer = *peers_.find(from);
   regions_.insert(peer.region);
   // A peer too old to read folded version vectors (rule 38) proves that no incarnation has been folded.
@@ -325,7 +348,7 @@ void Memory::try_join() {
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
   // The clocks of other regions may yet show that the clocks of this region are wrong (rule 67).
   if (awaits_time() || age < peers_.time().join_delay) return;
-  if (awaits_word_of_history() && age < kRegionsWithin) return;
+  if ((awaits_word_of_history() || awaits_word_of_watermarks()) && age < kRegionsWithin) return;
   if (may_be_of_new_region()) {
     if (awaits_word_of_data() && age < kFarAnswersWithin) return;
     lost_ = is_of_new_region_ = others_have_data_ || node_.step == topology::RegionStep::arriving;
@@ -347,7 +370,7 @@ void Memory::join(storage::Batch&& batch) {
   joined_ = true;
   const Standing standing = lost_ ? Standing::lost : Standing::vote;
   const EarlierDisk earlier = own_.earlier_disk_may_return ? EarlierDisk::may_return : EarlierDisk::unsaid;
-  if (own_.gap == HistoryGap::undecided()) set_gap({marked_, lowest_next_stamp()});
+  if (own_.gap == HistoryGap::undecided()) set_gap({delivered_until(), lowest_next_stamp()});
   own_.logged.gap = own_.gap;
   batch.records.insert(batch.records.begin(),
                        to_bytes(StandingRecord{static_cast<uint8_t>(standing), 0, earlier, true, own_.gap,

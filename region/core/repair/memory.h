@@ -129,6 +129,7 @@ class Memory {
   bool are_local_peers_dead() const;
   bool awaits_word_of_data() const;
   bool awaits_word_of_history() const;
+  bool awaits_word_of_watermarks() const;
   std::vector<NodeNumber> missing_at_first_start() const;
   void tell_if_waiting();
   uint32_t highest_start_in_clocks(NodeNumber node) const;
@@ -147,6 +148,7 @@ class Memory {
   std::set<NodeNumber> voting_replicas(const Partition& partition) const;
   bool hold_all_committed(const Partition& partition, const std::set<NodeNumber>& voters) const;
   crdt::Hlc highest_marker(RegionId region) const;
+  crdt::Hlc delivered_until() const;
   bool is_alone(const Partition& partition) const;  // no other replica counts, as far as this disk knows
   std::vector<NodeNumber> witnesses(const Partition& partition) const;
   std::vector<NodeNumber> far_witnesses(const Partition& partition) const;
@@ -174,10 +176,11 @@ class Memory {
   bool is_outdated_ = false;  // A peer knows more of this node than its disk does.
   bool is_vouched_for_ = false, is_loss_accepted_ = false;
   uint32_t jumped_to_ = 0;
-  crdt::Hlc marked_;               // the highest watermark of this region that another region has reported
-  bool others_have_data_ = false;  // another region has said so
-  bool is_of_new_region_ = false;  // it has lost nothing, but fetches the data in the same way (rule 27)
-  bool joined_ = false;            // the start has been logged
+  crdt::Hlc marked_;                // the highest watermark of this region that another region has reported
+  std::vector<crdt::Hlc> covered_;  // by partition, the highest watermark that another region has reached
+  bool others_have_data_ = false;   // another region has said so
+  bool is_of_new_region_ = false;   // it has lost nothing, but fetches the data in the same way (rule 27)
+  bool joined_ = false;             // the start has been logged
   bool regaining_done_ = false;
   Instant began_, looked_, asked_{INT64_MIN / 2};
   std::optional<Instant> twin_since_;  // another process of this node is running
