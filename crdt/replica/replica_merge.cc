@@ -152,8 +152,22 @@ bool has_only_basis(const Row& row) {
          });
 }
 
+// Returns the row's earliest expiry time, without the times of values that a timer has overruled. Those times
+// lose their entries in the expiry index (rule 112), so they must not stand in for a later expiry time.
+uint64_t deadline_to_index(const Row& row) {
+  if (row.timers.empty()) return row.first_deadline();
+  uint64_t out = std::ranges::min_element(row.timers, {}, &Timer::until_ms)->until_ms;
+  for (const Live& l : row.live) {
+    const auto overrules = [&l](const Timer& timer) {
+      return !timer.is_closed() && std::ranges::binary_search(timer.names, l.dot);
+    };
+    if (std::ranges::none_of(row.timers, overrules)) out = std::min(out, l.until_ms);
+  }
+  return out;
+}
+
 void note_stored_times(HeldRow& held) {
-  held.first_deadline = held.row.first_deadline();
+  held.first_deadline = deadline_to_index(held.row);
   held.first_fence_s = first_fence_s(held.row);
   if (const std::optional<FieldTimes> times = field_times(held.row)) held.first_field_ms = times->first_ms;
 }
@@ -214,7 +228,7 @@ void note_late_items(Rows& rows, BytesView prefix, const std::vector<HeldRow>& m
 void index_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
   if (!deadlines_are_indexed()) return;
   if (held.name.tag == RowTag::field) index_field_deadline(rows, prefix, held);
-  const uint64_t first = held.row.first_deadline();
+  const uint64_t first = deadline_to_index(held.row);
   if (first < held.first_deadline) rows.note_deadline(prefix, first);
   const bool has_many_lives = held.row.timers.size() > 2 * kExpiredLivesKept;
   if ((held.left_timers && held.row.live.empty()) || has_many_lives) rows.note_deadline(prefix, 1);

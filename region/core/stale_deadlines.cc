@@ -1,6 +1,7 @@
 #include "region/core/stale_deadlines.h"
 
 #include <algorithm>
+#include <bit>
 #include <utility>
 #include <vector>
 
@@ -19,17 +20,15 @@ constexpr size_t kUnearnedLooks = 8, kLooksOfStepMax = 1'024, kLooksOfPortion = 
 // Stale entries lie together, so each that is found pays for further looks.
 constexpr size_t kLooksOfStaleEntry = 3;
 
-uint64_t items_of(const crdt::KeyState& key) {
-  uint64_t items = 0;
-  for (const crdt::Collection& one : crdt::kCollections)
-    items += key.replica().counts().stored_count(crdt::tag_begin(key.prefix(), one.tag)).value_or(0);
-  return items;
+// Returns a round time in the later half of the wait for `at_ms`, which neighbouring entries share.
+uint64_t rounded_down(uint64_t at_ms, uint64_t now_ms) {
+  return at_ms - at_ms % std::bit_floor((at_ms - now_ms) / 2);
 }
 }  // namespace
 
 // Returns the time of the entry that has to replace this entry, which may be the same time. Returns nothing
 // if the key needs no entry.
-std::optional<uint64_t> StaleDeadlines::time_needed(const DeadlineIndex::Due& entry, size_t& work) {
+std::optional<uint64_t> StaleDeadlines::time_needed(const DeadlineIndex::Due& entry) {
   const auto found = partitions_.find(crdt::partition_of(entry.prefix));
   if (!held_.rows.has_any(entry.prefix) || canary("live_deadline_is_erased")) return std::nullopt;
   const std::optional<Key> key = crdt::find_key(held_.rows, entry.prefix);
@@ -39,7 +38,9 @@ std::optional<uint64_t> StaleDeadlines::time_needed(const DeadlineIndex::Due& en
   const crdt::Replica& data = partition.data();
   const crdt::KeyState state(data, *key, crdt::KeyState::to_describe);
   if (state.deadline() == entry.at_ms || entry.at_ms <= data.time() + kDueSoonMs) return entry.at_ms;
-  if (state.has_item_rows()) work += items_of(state) / StoreRows::kRowsOfRemoval;
+  // The exact time of a collection needs a walk over its items. An early entry is always safe.
+  if (state.has_item_rows() && state.type() != crdt::Type::string)
+    return rounded_down(entry.at_ms, data.time());
   const crdt::Expired expired = crdt::remove_expired(data, *key, {{}, 1});
   if (expired.has_marked_layers) return entry.at_ms;
   if (expired.delta) {
@@ -92,11 +93,7 @@ bool StaleDeadlines::step() {
       break;
     }
     for (DeadlineIndex::Due& entry : entries) {
-      if (work >= work_max + kLooksOfPortion) {  // A large collection has used up the step.
-        cursor_ = std::move(entry.name);
-        break;
-      }
-      const std::optional<uint64_t> needed = time_needed(entry, work);
+      const std::optional<uint64_t> needed = time_needed(entry);
       if (!held_.damaged.empty()) break;
       if (needed == entry.at_ms) continue;
       if (needed && !index.has(entry.prefix, *needed))

@@ -23,7 +23,7 @@ class StaleDeadlines {
 
  private:
   bool awaits_rows(const std::vector<DeadlineIndex::Due>& entries);
-  std::optional<uint64_t> time_needed(const DeadlineIndex::Due& entry, size_t& work);
+  std::optional<uint64_t> time_needed(const DeadlineIndex::Due& entry);
 
   const NodeState& node_;
   Journal& journal_;

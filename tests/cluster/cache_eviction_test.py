@@ -160,6 +160,21 @@ class Leftovers(CacheTest):
         self.assertGreater(self.report("evicted"), 0)
         wait_until("nothing is left of the keys", lambda: self.count_names_on_disk() == 0)
 
+    def test_a_string_whose_first_ttl_was_lifted_is_removed_after_its_next_ttl(self) -> None:
+        self.begin(1)
+        lifts: list[Command] = [("PERSIST",), ("EXPIRE", MONTH)]
+        ends: list[Command] = [("PEXPIRE", 1), ("SET", "new", "PX", 1)]
+        cases = [(f"{lift[0]}:{end[0]}", lift, end) for lift in lifts for end in ends]
+        for key, (name, *rest), _ in cases:
+            while self.pipeline([("SET", key, "old", "PX", 300), (name, key, *rest)])[1] != 1:
+                pass
+        # This key's removal follows the visits of the first TTLs.
+        expired = self.cluster.status("eu-1")["expired"]
+        self.client.call("SET", "later", 1, "PX", 301)
+        wait_until("the first TTLs have passed", lambda: self.cluster.status("eu-1")["expired"] > expired)
+        self.pipeline((name, key, *rest) for key, _, (name, *rest) in cases)
+        wait_until("the expired keys are removed", lambda: self.report("bytes") == 0)
+
 
 if __name__ == "__main__":
     main()

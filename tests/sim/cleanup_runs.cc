@@ -308,6 +308,22 @@ void stale_deadlines_are_erased(uint64_t seed) {
   expect(s.wait([&s] { return s.world.rows_stored(0) == 0; }), "expired keys stay");
 }
 
+// Each new member takes the set's latest expiry time, and so adds an entry to the expiry index.
+void sliding_ttl_keeps_few_entries(uint64_t seed) {
+  CleanupStage s(seed, 1, 1);
+  for (size_t i = 0; i < 200; ++i) {
+    region::Request add = s.request(Op::sadd, Bytes("visitors"));
+    add.args.push_back(s.page(i));
+    s.call(0, std::move(add));
+    s.call(0, s.request(Op::expire, Bytes("visitors"), 60'000));
+    s.world.run_for(Duration::millis(5));
+  }
+  s.world.run_for(Duration::seconds(20));
+  expect(s.world.expiry_entries(0) <= 8, "a set keeps an entry for each of its former expiry times");
+  expect(s.call(0, s.request(Op::scard, Bytes("visitors"))).number == 200, "a set expires early");
+  expect(s.wait([&s] { return s.world.rows_stored(0) == 0; }), "an expired set stays");
+}
+
 struct CleanupRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -324,6 +340,7 @@ constexpr std::array kCleanupRuns{
     CleanupRun{"cleanup: follower reads", reads_of_follower_count},
     CleanupRun{"cleanup: remote writes", writes_of_other_region_count},
     CleanupRun{"cleanup: stale deadlines", stale_deadlines_are_erased},
+    CleanupRun{"cleanup: sliding TTL", sliding_ttl_keeps_few_entries},
     CleanupRun{"cleanup: full node", [](uint64_t seed) { full_region_recovers(seed, 1); }},
     CleanupRun{"cleanup: full region", [](uint64_t seed) { full_region_recovers(seed, 3); }},
     CleanupRun{"cleanup: full follower", full_follower_recovers},
