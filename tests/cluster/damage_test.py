@@ -44,6 +44,16 @@ def last_segment(cluster, node):
     return max((file for file in files if places(file, MARKER)), key=os.path.getmtime)
 
 
+def is_refused(port, *words):
+    try:
+        with Client(port) as client:
+            reply = client.call(*words)
+    except (EOFError, ConnectionError):
+        return False
+    assert isinstance(reply, Exception), reply
+    return True
+
+
 class Damage(ClusterTest):
     def count_in_log(self, cluster, node, phrase):
         with open(os.path.join(cluster.node_dir(node), "log.txt"), errors="replace") as log:
@@ -88,9 +98,11 @@ class Damage(ClusterTest):
                 status = cluster.run("status", "-t", cluster.topology, check=False)
                 self.assertEqual(status.returncode, 1)
                 self.assertIn("atoll node forget-disk eu-1", status.stdout + status.stderr)
+                # A node that stays down closes its connections once, after five seconds.
+                wait_until("a read fails", lambda: is_refused(cluster.port("eu-1"), "GET", "key"))
+                cluster.run("node", "forget-disk", "eu-1", "-t", cluster.topology)
+                wait_until("the node is ready", lambda: cluster.status("eu-1")["ready"])
                 with Client(cluster.port("eu-1")) as client:
-                    self.assertIsInstance(client.call("GET", "key"), Exception)
-                    cluster.run("node", "forget-disk", "eu-1", "-t", cluster.topology)
                     self.assertEqual(insist(client, "GET", "key"), MARKER + b"3")
 
     def test_short_reads_verify_only_their_part_of_a_large_string_hazard_30(self) -> None:

@@ -182,7 +182,7 @@ class WholeKeysTest(FeedTest):
         for key in ["absent", *TYPES]:
             run(self.eu, "SADD K a; DEL K; RPUSH K a; LPOP K", key)
         pipeline(self.eu, [write.format(kind, NEW).split() for kind, (write, _) in TYPES.items()])
-        self.assertEqual(self.marks(), len(TYPES) + 1)
+        self.assertGreaterEqual(self.marks(), len(TYPES) + 1)  # The scrub may have noted a mark for a second time.
         self.assertEqual([numbers(self.eu, kind, kind) for kind in TYPES], [[NEW]] * len(TYPES))
         self.assertEqual((self.eu.call("DBSIZE"), self.eu.call("KEYS", "a*")), (len(TYPES), []))
         self.by_command()
@@ -191,13 +191,16 @@ class WholeKeysTest(FeedTest):
         self.assertEqual(self.conflicts(), {})
         wait_until("the marks are gone", lambda: self.marks() == 0)
 
-    def test_the_mark_of_an_emptied_queue_is_not_polled_while_its_ttl_stays(self):
+    def test_the_timer_and_the_mark_of_an_emptied_queue_go_before_its_ttl_ends(self):
         for command in ("RPUSH queue a", "EXPIRE queue 3600", "LPOP queue"):
             run(self.eu, command)
-        wait_until("no node polls the mark", lambda: self.marks() == 0)
-        self.cut()
+
+        def has_timer():
+            replicas = json.loads(self.cluster.atoll("inspect", "queue", "--json", check=False))["replicas"]
+            return any(replica["timers"] for replica in replicas)
+
+        wait_until("the timer and the mark are gone", lambda: not has_timer() and self.marks() == 0)
         self.assertEqual(run(self.eu, "RPUSH queue b; TTL queue"), -1)
-        self.assertGreater(self.marks(), 0)
 
     def test_two_regions_create_a_member_and_the_increment_counts_last(self):
         self.cut()

@@ -3,7 +3,7 @@
 Each of two regions is `down`, `returning` or `serving`, and knows the last state that it has heard from the other.
 A serving region may accept a write, which the other region then lacks. A returning region waits only for the writes
 from before its return, and only while it hears a serving region. If it opens without those writes, it is
-`provisional`, and steps back when it hears a confirmed region. Heartbeats may be late, and links may be cut and heal."""
+`provisional`, and steps back when it hears a confirmed region. Heartbeats may be late, and links may be cut."""
 
 import sys
 from itertools import permutations
