@@ -159,6 +159,8 @@ uint64_t Engine::agreed_time_ms(Now now) const { return now.wall_ms; }
 bool Engine::keeps_drafts_open() const { return false; }
 bool Engine::predates_disks(const region::SeenIn&) const { return false; }
 Result<int64_t> Engine::audience(pubsub::Kind, BytesView) const { return int64_t{0}; }
+region::HealthSigns Engine::health() const { return {}; }
+void Engine::note_token(const region::SeenIn& /*seen*/) {}
 void Engine::announce_stop() {}
 void Engine::begin_drain(Now) { impl_->draining = true; }
 void Engine::end_notice(Now now) { begin_drain(now); }
