@@ -330,6 +330,7 @@ class Files(unittest.TestCase):
         before["template"]["spec"]["containers"][0]["ports"] += [
             {"name": name, "containerPort": port}
             for name, port in (("cluster", 13000), ("sentinel", 13030), ("replica", 13060))]
+        before["template"]["spec"]["containers"][0]["readinessProbe"]["httpGet"]["path"] = "/readyz?lag=any"
         self.assertEqual(after["template"]["spec"], before["template"]["spec"])
 
     def daemon(self, *options):

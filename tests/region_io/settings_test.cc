@@ -74,11 +74,17 @@ TEST_CASE("settings: an empty file, the defaults; a port listens where the topol
   CHECK(set[1].port == 7000);
 }
 
+TEST_CASE("settings: a mode of PING that does not exist, refused with the known modes") {
+  CHECK_THAT(why_refused("[health]\nping = \"never\"\n"),
+             Catch::Contains(R"("checks", "strict" or "always")"));
+}
+
 TEST_CASE("settings: unknown keys and values of another kind, refused with what is known", "[region]") {
   CHECK(why_refused("[scripts]\nsteps_max = 5\n").starts_with("f:2:13: found "));
   CHECK(why_refused("[listne]\n") ==
         "f:1:2: found unknown key \"listne\" in the node's settings, expected listen, http, access, tls, "
-        "scripts, healing, replication, cluster_port, slowlog, sentinel, sentinel_port or replica_port; did "
+        "scripts, healing, replication, cluster_port, slowlog, sentinel, sentinel_port, replica_port or "
+        "health; did "
         "you mean "
         "\"listen\"?");
   CHECK_THAT(
