@@ -211,7 +211,8 @@ class Site(HouseTest):
         root = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
         files = {path: "\n".join(tree.read_lines(root, path))
                  for path in tree.files(root, tree.TEXT) if path.startswith("tools/manual/")}
-        files.update({"README.md": "# a\n[b](b.md) [c](#c)\n", "docs/README.md": "", "docs/d.md": ""})
+        files.update({"README.md": "# a\n[b](b.md) [c](#c)\n", "docs/README.md": "", "docs/d.md": "",
+                      "docs/internals/README.md": ""})
         finding, = self.findings(site_test.check, files)
         for part in ("expected a file", "expected a heading", "expected one to every page"):
             self.assertIn(part, finding)

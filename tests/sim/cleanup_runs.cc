@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "crdt/base/causes.h"
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {

@@ -4,6 +4,7 @@
 #include <random>
 #include <utility>
 
+#include "crdt/base/causes.h"
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/rows/list_ids.h"
