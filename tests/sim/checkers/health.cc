@@ -12,7 +12,7 @@ namespace {
 constexpr Duration kHealthSampledEvery = Duration::millis(250);
 // These bounds include the longest timeouts of the failure detector.
 constexpr Duration kDownWithin = Duration::seconds(12), kSomebodyReadyWithin = Duration::seconds(25);
-constexpr Duration kOutageAtLeast = Duration::seconds(4);
+constexpr Duration kOutageAtLeast = Duration::seconds(4), kReturnWaitAtMost = Duration::seconds(600);
 constexpr Duration kReturnWaitAtLeast = Duration::seconds(55), kAllReadyWithin = Duration::seconds(40);
 
 // A region that does not hear the serving regions may return early, and a lost disk forgets writes.
@@ -22,6 +22,17 @@ bool has_only_process_faults(const Plan& plan) {
   return has_right_clocks(plan) && std::ranges::all_of(plan.faults, [&](const PlannedFault& fault) {
            return std::ranges::count(kOfProcesses, fault.kind) > 0;
          });
+}
+
+bool disagree_on_time(World& world) {
+  uint64_t earliest_ms = UINT64_MAX, latest_ms = 0;
+  for (uint32_t i = 0; i < world.machines(); ++i) {
+    if (!world.serves(i) || !world.belongs(i)) continue;
+    const uint64_t ms = world.engine(i).agreed_time_ms(world.clock(i).now(world.now()));
+    earliest_ms = std::min(earliest_ms, ms);
+    latest_ms = std::max(latest_ms, ms);
+  }
+  return latest_ms > earliest_ms + static_cast<uint64_t>(kAllReadyWithin.as_millis()) / 2;
 }
 
 // Tracks since when a condition has held, and returns for how long.
@@ -158,7 +169,9 @@ Verdict HealthChecker::finish(bool has_converged) {
   };
   if (!has_converged) return verdict_;
   ++verdict_.judged;
-  if (!world_.run_until(are_all_ready, kAllReadyWithin, kHealthSampledEvery))
+  if (world_.run_until(are_all_ready, kAllReadyWithin, kHealthSampledEvery)) return verdict_;
+  // Nodes that disagree on the time cannot tell which writes they have missed, and wait for their limit.
+  if (!disagree_on_time(world_) || !world_.run_until(are_all_ready, kReturnWaitAtMost, Duration::seconds(1)))
     verdict_.fail("the cluster has converged, but these nodes turn applications away:" + unready);
   return verdict_;
 }
