@@ -59,36 +59,26 @@ void Facts::forget(uint32_t machine) {
   machines_[machine].synced.resize(topology_.placement.partitions);
 }
 
-void Facts::begin(uint32_t machine, DiskFacts& disk) {
+void Facts::begin(uint32_t machine, DiskFacts& disk, storage::LogPosition checkpoint) {
   forget(machine);
-  machines_[machine].disk = &disk;
-  if (!disk.base.empty()) machines_[machine].had = disk.base;
+  Machine& m = machines_[machine];
+  m.disk = &disk;
+  // The previous process may have died after its checkpoint was written, but before it was told so. Only the
+  // disk can say which happened, because a damaged log may yield no records in either case.
+  if (disk.frozen_at == checkpoint) checkpoint_done(machine);
+  disk.frozen_at.reset();
+  disk.frozen.clear();
+  if (!disk.base.empty()) m.had = disk.base;
+  m.pulls = disk.base_pulls;
 }
 
-// The records behind the last checkpoint. Where a checkpoint ended and nobody was told, none of those before
-// it is handed out any more.
 void Facts::recovered(uint32_t machine, storage::LogPosition at, BytesView record) {
-  Machine& m = machines_[machine];
-  if (!std::exchange(m.pulls_known, true)) {
-    const bool told = !m.disk->frozen_at || at < *m.disk->frozen_at;
-    m.pulls = told ? m.disk->base_pulls : m.disk->frozen_pulls;
-  }
   apply({}, machine, at, record, false);
 }
 
 void Facts::recovery_ended(uint32_t machine) {
-  Machine& m = machines_[machine];
-  DiskFacts& disk = *m.disk;
-  if (disk.frozen_at && (m.pending.empty() || m.pending.front().at >= *disk.frozen_at)) {
-    for (size_t p = 0; p < disk.frozen.size(); ++p) m.had[p].join(disk.frozen[p]);
-    disk.base = disk.frozen;
-    disk.base_pulls = disk.frozen_pulls;
-  }
-  if (!std::exchange(m.pulls_known, true)) m.pulls = disk.base_pulls;
-  disk.frozen_at.reset();
-  disk.frozen.clear();
   durable(machine, {UINT64_MAX});
-  m.synced = m.had;
+  machines_[machine].synced = machines_[machine].had;
 }
 
 void Facts::checkpoint_began(uint32_t machine, storage::LogPosition at) {

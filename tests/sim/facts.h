@@ -117,7 +117,8 @@ class Facts {
   Facts(const topology::Topology& topology, std::vector<uint32_t> region_of, Probes& probes);
 
   // -- from the observed stores
-  void begin(uint32_t machine, DiskFacts& disk);  // a process starts
+  // A process starts on a disk whose last complete checkpoint began at the position `checkpoint`.
+  void begin(uint32_t machine, DiskFacts& disk, storage::LogPosition checkpoint);
   void recovered(uint32_t machine, storage::LogPosition at, BytesView record);
   void recovery_ended(uint32_t machine);
   void committed(Instant now, uint32_t machine, storage::LogPosition at, BytesView record);
@@ -208,7 +209,6 @@ class Facts {
     Pulls pulls;
     std::map<Name, bool> superseded;         // the newest verdicts of conditional writes that it has logged
     std::map<PartitionId, Epoch> takeovers;  // its own epochs under which nothing has entered yet
-    bool pulls_known = false;                // which checkpoint recovery began from
     DiskFacts* disk = nullptr;
     uint64_t resets = 0;
   };

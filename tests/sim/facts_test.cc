@@ -41,3 +41,19 @@ TEST_CASE("facts: the rows of an exchange are synced and the deltas behind them 
   CHECK_FALSE(story.facts().ahead(1, kPartition));
   CHECK(story.facts().holders(story.facts().updates()[static_cast<size_t>(update)]) == 2);
 }
+
+TEST_CASE("facts: a damaged log yields no records, only a checkpoint that the disk has counts", "[sim]") {
+  constexpr storage::LogPosition kCheckpoint{100};
+  for (const bool is_written : {false, true}) {
+    DiskFacts disk;
+    Story story;
+    Facts& facts = story.facts();
+    facts.begin(0, disk, {});
+    facts.recovery_ended(0);
+    story.set(0, "k", "a");
+    facts.checkpoint_began(0, kCheckpoint);
+    facts.begin(0, disk, is_written ? kCheckpoint : storage::LogPosition{});
+    facts.recovery_ended(0);
+    CHECK(facts.synced(0, kPartition).contains(facts.updates().front().dot) == is_written);
+  }
+}

@@ -5,7 +5,7 @@
 namespace atolldb::sim {
 
 Status ObservedStore::recover(const RecordVisitor& old, const RecordVisitor& apply, storage::LogRange known) {
-  if (facts_) facts_->begin(machine_, disk_);
+  if (facts_) facts_->begin(machine_, disk_, checkpoint_at_start_);
   const auto observed = [&](storage::LogPosition at, BytesView record) {
     if (facts_) facts_->recovered(machine_, at, record);
     return apply(at, record);

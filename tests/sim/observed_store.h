@@ -13,9 +13,10 @@ namespace atolldb::sim {
 class ObservedStore final : public storage::Store {
  public:
   // `disk`, `facts` and `truth` outlive the store. Without `facts` nothing is noted.
-  ObservedStore(std::unique_ptr<storage::VirtualStore> inner, uint32_t machine, DiskFacts& disk, Facts* facts,
-                Probes& probes, const Instant& truth)
+  ObservedStore(std::unique_ptr<storage::VirtualStore> inner, storage::LogPosition checkpoint_at_start,
+                uint32_t machine, DiskFacts& disk, Facts* facts, Probes& probes, const Instant& truth)
       : inner_(std::move(inner)),
+        checkpoint_at_start_(checkpoint_at_start),
         machine_(machine),
         disk_(disk),
         facts_(facts),
@@ -71,6 +72,7 @@ class ObservedStore final : public storage::Store {
 
  private:
   std::unique_ptr<storage::VirtualStore> inner_;
+  storage::LogPosition checkpoint_at_start_;
   uint32_t machine_;
   DiskFacts& disk_;
   Facts* facts_;

@@ -21,7 +21,7 @@ class Story {
     for (uint32_t m = 0; m < 4; ++m) {
       sites_.emplace_back(static_cast<uint16_t>(raw(topology_.nodes[m].number)));
       disks_.emplace_back();
-      facts_.begin(m, disks_.back());
+      facts_.begin(m, disks_.back(), {});
       facts_.recovery_ended(m);
     }
     history_.reserve(100);

@@ -16,7 +16,8 @@ struct World::Process final : EventLog {
   Process(World& world_in, uint32_t machine_in, uint64_t seed)
       : world(world_in),
         machine(machine_in),
-        store(mount(world_in, machine_in, seed), machine_in, *world_in.machines_[machine_in].facts,
+        store(mount(world_in, machine_in, seed), world_in.machines_[machine_in].disk->checkpoint(),
+              machine_in, *world_in.machines_[machine_in].facts,
               world_in.options_.keep_facts ? &world_in.facts_ : nullptr, world_in.probes_, world_in.now_),
         knows(world_in.revision_of(machine_in).with_leaving()),
         trail({world_in.name(machine_in), world_in.topology_.regions[world_in.region_of(machine_in)].name,
