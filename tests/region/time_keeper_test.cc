@@ -2,6 +2,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "region/core/clocks/first_time.h"
+
 namespace atolldb::region {
 
 namespace {
@@ -48,6 +50,28 @@ TEST_CASE("time: all wall clocks are right, nothing else moves the time (rule 67
   CHECK(at.time.lead == crdt::Lead{});
   at.refresh();
   CHECK(at.time.clock_ahead_ms == 0);
+}
+
+TEST_CASE("time: a node with a wrong clock inherits the time by a slow round trip (rule 67)", "[region]") {
+  const Now now{Instant{1'000'000'000}, 1'800'000'000'000};
+  const auto read_clock = [&now](uint64_t wall_ms, int64_t round_trip_ms, bool is_local) {
+    ClockAnswer answer;
+    answer.has_time = !is_local;
+    answer.wall_ms = answer.agreed_ms = answer.data_ms = wall_ms;
+    answer.decision = {1, {}, true, true};
+    ClockReading reading = reading_of(answer, now, round_trip_ms);
+    reading.is_local = is_local;
+    return reading;
+  };
+  // The region has rebooted. This node's clock is wrong, and its question to another region was delayed.
+  ClockSurvey survey;
+  survey.nodes = 6;
+  survey.local_nodes = 3;
+  survey.readings = {read_clock(now.wall_ms + 47'000, 0, true), read_clock(now.wall_ms, 0, true),
+                     read_clock(now.wall_ms, 0, true), read_clock(now.wall_ms - 100, 1'400, false)};
+  const FirstTime first = choose_first_time(survey, now);
+  CHECK(first.is_inherited);
+  CHECK(time_at(first.agreed, now) == now.wall_ms);
 }
 
 TEST_CASE("time: a lead shrinks, durations and expiry times keep their meaning (rule 67)", "[region]") {

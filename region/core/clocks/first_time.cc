@@ -128,8 +128,32 @@ FirstTime guess_time(const ClockSurvey& survey, Now now, uint64_t reached_ms) {
   return out;
 }
 
+// Returns whether the middle of the bounds agrees with every time between them.
+bool are_bounds_narrow(const TimeBounds& bounds) {
+  return bounds.high - bounds.low <= 2 * AgreedTime::kAgreeMs;
+}
+
+// Estimates a peer's time from its bounds. After a slow round trip, their middle can be so far off that no
+// right clock agrees with it. A time within the bounds that most of the heard local clocks show is then
+// better.
+int64_t estimate_time_within(const ClockSurvey& survey, const TimeBounds& bounds) {
+  if (are_bounds_narrow(bounds)) return bounds.middle();
+  const auto is_witness = [](const ClockReading& one) {
+    return one.is_local && are_bounds_narrow(one.clock);
+  };
+  for (const ClockReading& one : survey.readings) {
+    const int64_t time = one.clock.middle();
+    if (!is_witness(one) || !bounds.shows(time, 0)) continue;
+    const auto support = std::ranges::count_if(survey.readings, [&](const ClockReading& other) {
+      return is_witness(other) && (other.clock.shows(time) || other.agreed.shows(time));
+    });
+    if (2 * static_cast<size_t>(support) > survey.local_readings()) return time;
+  }
+  return bounds.middle();
+}
+
 FirstTime inherit_time(const ClockSurvey& survey, const ClockReading& holder) {
-  int64_t agreed = holder.agreed.middle();
+  int64_t agreed = estimate_time_within(survey, holder.agreed);
   for (const TimeBounds& own : {survey.own().clock, survey.own().agreed})
     if (holder.agreed.shows(own.middle(), 0)) agreed = own.middle();
   return {.agreed = survey.refine(agreed), .decision = holder.decision, .is_inherited = true};
