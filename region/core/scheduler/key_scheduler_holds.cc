@@ -5,9 +5,11 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "region/core/commit/retries.h"
 #include "region/core/scheduler/key_batch.h"
 #include "region/core/scheduler/key_scheduler.h"
 #include "region/core/state/cut_off.h"
+#include "region/request/request_receipt.h"
 
 namespace atolldb::region {
 
@@ -95,6 +97,14 @@ void KeyScheduler::submit_with_record(Finished& last, CommitStep&& step, std::op
     return waits_.refuse(last.waiter, {Errc::full, writes_.why_no_room()});
   if (const Status added = records_.add_record_to(update, last.waiter, step); !added)
     return waits_.refuse(last.waiter, added.error());
+  // Senders guard nothing if N is 1, but an election can still supersede the record during a ring change.
+  // Without a guard, the record would go to the conflict journal of its hidden key, and stay there for ever.
+  if (Request& request = last.waiter.request;
+      update && !request.id && term_.node.rings.moves(term_.partition.id)) {
+    const uint64_t made_ms = time_for_receipts(term_);
+    request.id = make_receipt_id(term_.node.region, term_.node.self, made_ms, term_.work.prng.next());
+    request.attempt = 1;
+  }
   const std::optional<Dot> dot = update ? std::optional(update->dot()) : std::nullopt;
   finish({&last, 1}, std::move(update), step.role == CommitRole::decide ? &grants : nullptr);
   if (dot && term_.next_dot() > *dot) records_.note_logged(last.waiter, std::move(step), *dot, grants);
