@@ -9,10 +9,12 @@ namespace {
 constexpr Duration kDismissAfterDown = Duration::seconds(5);
 }  // namespace
 
-// A client that connects during a return has chosen this node despite its health, and so may stay.
+// A client that connects during a return has chosen this node despite its health, and so may stay. A
+// provisional node is still returning in that sense, so a cut just after its start closes no connection.
 void RespServer::follow_health(Instant now) {
   const HealthSigns health = node_.health();
-  if (health.is_ready() || (in_service_at_ && !health.is_out())) in_service_at_ = now;
+  if (!health.is_provisional && (health.is_ready() || (in_service_at_ && !health.is_out())))
+    in_service_at_ = now;
   if (health.state != HealthState::down) {
     dismiss_at_.reset();
   } else if (!dismiss_at_) {
