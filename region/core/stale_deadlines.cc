@@ -16,7 +16,8 @@ namespace atolldb::region {
 namespace {
 // Entries that are due within this time are left to Removals, and to the readers of expiry events.
 constexpr uint64_t kDueSoonMs = 10'000;
-constexpr size_t kUnearnedLooks = 8, kLooksOfStepMax = 1'024, kLooksOfPortion = 32;
+constexpr size_t kUnearnedLooks = 8, kUnearnedLooksBesideWrites = 1;
+constexpr size_t kLooksOfStepMax = 1'024, kLooksOfPortion = 32;
 // Stale entries lie together, so each that is found pays for further looks.
 constexpr size_t kLooksOfStaleEntry = 3;
 
@@ -79,7 +80,9 @@ bool StaleDeadlines::step() {
       return false;
     }
   }
-  const size_t work_max = std::min(earned_ + kUnearnedLooks, kLooksOfStepMax);
+  const bool has_writes = std::exchange(logged_, node_.journal.durable) != node_.journal.durable;
+  const size_t work_max =
+      std::min(earned_ + (has_writes ? kUnearnedLooksBesideWrites : kUnearnedLooks), kLooksOfStepMax);
   const uint64_t soon_ms = node_.data_time_ms() + kDueSoonMs;
   // No removal visits a partition that the node has lost, so all its entries are examined.
   const auto first_ms = [&](PartitionId id) { return partitions_.contains(id) ? soon_ms : 0; };

@@ -31,6 +31,7 @@ class StaleDeadlines {
   const Partitions& partitions_;
   Bytes cursor_;  // This is empty between two passes.
   size_t earned_ = 0;
+  storage::LogPosition logged_;  // The log was durable up to here at the previous step.
   bool is_fetching_ = false;
   // The node had changed this many rows and entries when the latest pass began. A new process makes one pass.
   uint64_t changes_ = UINT64_MAX;

@@ -611,8 +611,9 @@ Output Engine::take_output() {
   out.starts_again = state.work.starts_again;
   out.refuses_clients = state.configurations.protection().refuses_clients();
   const auto declared = declared_state(state);
-  out.heartbeat_changed = std::exchange(impl_->declared, declared) != declared;
-  out.renewals = impl_->reach.take_renewals();
+  out.heartbeat_changed = impl_->declared != declared;
+  if (out.heartbeat_changed) impl_->declared = declared;
+  if (impl_->reach.has_renewals()) out.renewals = impl_->reach.take_renewals();
   out.next_deadline = std::min(
       {impl_->node.next_deadline(), impl_->streams.next_deadline(), impl_->notifier.next_deadline()});
   if (has_waits) out.next_deadline = std::min(out.next_deadline, impl_->copy_waits.next_deadline());

@@ -40,6 +40,7 @@ class Reach {
   std::vector<NodeNumber> handle_tick(Now now, const std::function<Signs(NodeNumber)>& signs_of);
   // Peers to which another connection is to be opened.
   std::vector<NodeNumber> take_renewals() { return std::exchange(renewals_, {}); }
+  bool has_renewals() const { return !renewals_.empty(); }
   // Whether what is sent to the peer arrives, as far as this node knows.
   bool reaches(NodeNumber peer) const;
 

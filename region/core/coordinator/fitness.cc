@@ -202,12 +202,15 @@ Fitness::Preference Fitness::by_preference(const Members& members, NodeNumber ma
     return node != nullptr && node->zone == home && members.rings().front().has(replica);
   };
   Preference order;
-  for (const bool is_slow : {false, true}) {
+  const auto append = [&](const auto& is_wanted) {
     size_t moved = order.size();
     for (const NodeNumber replica : members.all())
-      if (slow_.is_slow(replica) == is_slow)
+      if (is_wanted(replica))
         order.insert(moves_up(replica) ? order.begin() + moved++ : order.end(), replica);
-  }
+  };
+  append([this](NodeNumber replica) { return !slow_.is_slow(replica); });
+  if (order.size() < members.all().size())
+    append([this](NodeNumber replica) { return slow_.is_slow(replica); });
   return order;
 }
 

@@ -30,7 +30,7 @@ Delays SlowWatch::report() const {
   return out;
 }
 
-bool SlowWatch::is_slow(NodeNumber node) const {
+bool SlowWatch::is_reported_slow(NodeNumber node) const {
   if (node == node_.self) return is_slow_;
   const auto report = reports_.find(node);
   return report != reports_.end() && report->second.is_slow;

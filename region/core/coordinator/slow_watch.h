@@ -29,13 +29,14 @@ class SlowWatch {
   Delays report() const;
 
   // The node may be this node.
-  bool is_slow(NodeNumber node) const;
+  bool is_slow(NodeNumber node) const { return (is_slow_ || !reports_.empty()) && is_reported_slow(node); }
   // Returns the peers whose link to this node is slow by the judgement of both ends.
   std::vector<NodeNumber> slow_links() const;
   // Returns for how long this node stays slow if no delay returns.
   Duration probation_left() const { return is_slow_ ? slow_until_ - node_.now.monotonic : Duration{}; }
 
  private:
+  bool is_reported_slow(NodeNumber node) const;
   bool has_better_peer(size_t slow_links) const;
   void become_slow();
 
