@@ -6,6 +6,8 @@ import pathlib
 import re
 import signal
 import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from http.client import HTTPConnection
 
@@ -118,9 +120,35 @@ class Return(HealthTest):
         self.assertEqual(self.get("eu-1", "/readyz?lag=1000"), (503, "serving"))
 
 
+class RollingRestart(HealthTest):
+    def test_the_first_health_check_of_a_restarted_node_succeeds(self):
+        self.start(regions="eu,us")
+        for node in self.cluster.names():
+            self.wait_for(node, "serving")
+        self.cluster.kill("eu-2")
+        with ThreadPoolExecutor(1) as pool:
+            began = time.monotonic()
+            started = pool.submit(self.cluster.start, "eu-2")
+            while True:
+                try:
+                    checker = self.connect("eu-2")
+                    break
+                except ConnectionRefusedError:
+                    self.assertLess(time.monotonic() - began, 60)
+                    time.sleep(0.002)
+            connected = time.monotonic()
+            replies = pings(checker)
+            # A node on an overloaded machine stops waiting for its peers after a second.
+            self.assertTrue(replies == ["PONG"] * 3 or time.monotonic() - connected > 0.9, replies)
+            started.result()
+
+
 class Pause(HealthTest):
     def test_a_resumed_region_closes_the_connections_that_would_read_old_data(self):
         self.start(regions="eu,us", nodes=1)
+        self.cluster.add_to_topology("[[link]]", "bytes_per_second_max = 400000")
+        for node in self.cluster.names():
+            self.wait_for(node, "serving")
         pooled = self.connect("eu-1")
         self.assertEqual(insist(pooled, "SET", "session", "alice"), "OK")
         pid = self.cluster.processes()["eu-1"]["pid"]
@@ -128,6 +156,9 @@ class Pause(HealthTest):
         try:
             wait_until("us misses eu", lambda: self.cluster.metrics("us-1")["atoll_peers_silent"] == 1)
             wait_until("the silence counts as lag", lambda: self.get("us-1", "/readyz?lag=4000") == (503, "serving"))
+            us = self.connect("us-1")
+            for page in range(20):
+                insist(us, "SET", f"page:{page}", os.urandom(100_000))
         finally:
             os.kill(pid, signal.SIGCONT)
         with self.assertRaises((EOFError, ConnectionError)):

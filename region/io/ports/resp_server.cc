@@ -72,7 +72,13 @@ void RespServer::watch_listener() {
   accepting_ = try_epoll_ctl(epoll_, EPOLL_CTL_ADD, listener_.fd(), {EPOLLIN, {.u64 = kListener}});
 }
 
+void RespServer::unwatch_listener() {
+  accepting_ = false;
+  try_epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd());
+}
+
 void RespServer::accept() {
+  if (awaits_health()) return unwatch_listener();
   for (int i = 0; i < kAcceptedATurn; ++i) {
     std::string from;
     const int fd = listener_.accept(from);
@@ -81,9 +87,7 @@ void RespServer::accept() {
     } else if (errno != EINTR && errno != ECONNABORTED) {
       if (errno == EAGAIN) return;
       // If descriptors have run out, the listener stays readable and the loop would spin. tick() re-adds it.
-      accepting_ = false;
-      try_epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd());
-      return;
+      return unwatch_listener();
     }
   }
 }

@@ -142,6 +142,7 @@ class RespServer {
 
   // -- Sockets (resp_server.cc)
   void watch_listener();
+  void unwatch_listener();
   void accept();
   Peer* welcome(int fd, const std::string& from, std::unique_ptr<TlsStream> stream);
   bool watch(Peer& peer);
@@ -174,6 +175,9 @@ class RespServer {
 
   // -- resp_subscribers.cc
   void deliver(const pubsub::Message& message, const pubsub::Subscriptions& subscriptions);
+
+  // -- resp_health.cc
+  bool awaits_health() const;
   void follow_health(Instant now);
   void dismiss_clients(Instant connected_until);
   void announce_sentinel_events();
@@ -219,6 +223,8 @@ class RespServer {
   Instant now_, next_tick_, started_;
   // The node was last in service at this time. This is empty before that, and once those clients are gone.
   std::optional<Instant> in_service_at_;
+  std::optional<Instant> first_tick_;
+  bool is_starting_ = true;                 // Less than a second has passed since `first_tick_`.
   std::optional<Instant> dismiss_at_;       // This is set while the node is `down`.
   std::optional<Instant> pipelines_until_;  // This is set while a drain waits for pipelines.
   struct Redirecting {
