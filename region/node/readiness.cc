@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/canary.h"
 #include "region/request/quorums.h"
 
 namespace atolldb::node {
@@ -66,6 +67,8 @@ void Readiness::update(std::optional<bool> serves_all) {
     advance_return(others);
 
   health.is_provisional = !gate_.is_confirmed();
+  if (!gate_.is_open() && down == HealthReason::none && !quorums.lacks_all)
+    health.absent_regions = static_cast<uint16_t>(absent_regions(others));
 
   HealthReason avoid = why_unfit();
   if (avoid != HealthReason::none)
@@ -122,6 +125,15 @@ Readiness::Others Readiness::survey_peers() const {
   return out;
 }
 
+// Returns nothing if no region serves, because nobody would pass on any writes then.
+uint64_t Readiness::absent_regions(const Others& others) const {
+  uint64_t regions = 0;
+  for (const RegionId region : node_.state().present)
+    if (region != node_.state().region && std::ranges::count(others.serving_regions, region) == 0)
+      regions |= wan::Shipments::bit_of(region);
+  return others.serving_regions.empty() || canary("absent_region_is_forgotten") ? 0 : regions;
+}
+
 // The merge of a large update also silences a node, but that is load, and no outage.
 bool Readiness::has_paused() {
   const region::NodeState& state = node_.state();
@@ -154,18 +166,26 @@ void Readiness::advance_return(const Others& others) {
 // The moment of the return is converted at each call, because a restarted node may still correct its time.
 ReturnGate::Progress Readiness::progress_of_return(const Others& others) const {
   const region::NodeState& state = node_.state();
-  const auto waited_ms = static_cast<uint64_t>(gate_.since_return(state.now.monotonic).as_millis());
-  const auto shipped = streams_.shipments().until_ms(state.topology.placement.partitions);
+  const Duration waited = gate_.since_return(state.now.monotonic);
+  const auto waited_ms = static_cast<uint64_t>(waited.as_millis());
+  const uint32_t partitions = state.topology.placement.partitions;
+  const auto shipped = streams_.shipments().until_ms(partitions);
   const auto has_writes_of = [&](RegionId region) {
     const auto until = std::ranges::find(shipped, region, &std::pair<RegionId, uint64_t>::first);
     return region == state.region ||
            (until != shipped.end() && until->second + waited_ms >= state.agreed_time_ms());
   };
+  const uint64_t absent = absent_regions(others);
+  const auto has_all_from = [&](RegionId region) {
+    return has_writes_of(region) && streams_.shipments().has_passed_on(region, absent, partitions);
+  };
   const auto is_far_ahead = [&](RegionId region) {
-    return !has_writes_of(region) && streams_.excess_lag_ms(region) >= kCaughtUpLagMs;
+    return !has_writes_of(region) &&
+           (canary("silence_closes_gate") ? streams_.excess_lag_ms(region) >= kCaughtUpLagMs
+                                          : streams_.reports_backlog(region, waited));
   };
   return {.has_caught_up = lag_ms_ && *lag_ms_ < kCaughtUpLagMs &&
-                           std::ranges::all_of(others.serving_regions, has_writes_of),
+                           std::ranges::all_of(others.serving_regions, has_all_from),
           .has_all_writes = std::ranges::all_of(state.present, has_writes_of),
           .is_far_behind = std::ranges::any_of(others.confirmed_regions, is_far_ahead)};
 }

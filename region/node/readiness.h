@@ -41,7 +41,7 @@ class Readiness {
   std::string why_not_ready() const;
 
  private:
-  // What the heartbeats of the peers say.
+  // This summarizes the heartbeats of the peers.
   struct Others {
     ReturnGate::Heard heard;
     std::vector<RegionId> serving_regions;    // This does not include the node's own region.
@@ -50,6 +50,7 @@ class Readiness {
   };
 
   Others survey_peers() const;
+  uint64_t absent_regions(const Others& others) const;
   bool has_paused();
   region::HealthReason why_down(const QuorumSurvey::Quorums& quorums, const Others& others);
   void advance_return(const Others& others);

@@ -21,7 +21,8 @@ namespace atolldb::node {
 
 class ReturnGate {
  public:
-  // What the node hears from its peers. Nodes before format 17 never count as a serving region.
+  // These facts come from the heartbeats of the peers. Nodes before format 17 never count as a serving
+  // region.
   struct Heard {
     bool own_region_serves = false;        // The gate of another node of this region is open.
     bool own_region_is_confirmed = false;  // Such a gate is confirmed.
@@ -32,9 +33,9 @@ class ReturnGate {
   };
   // The *missed writes* are those that other regions have accepted before the return (see since_return()).
   struct Progress {
-    bool has_caught_up = false;   // The region has the missed writes of the serving regions, and no lag.
+    bool has_caught_up = false;   // The region has the missed writes that serving regions hold, and no lag.
     bool has_all_writes = false;  // The region has the missed writes of all regions.
-    bool is_far_behind = false;  // The region lacks missed writes of a confirmed region, which reports a lag.
+    bool is_far_behind = false;   // A confirmed region reports a backlog that includes missed writes.
   };
 
   // A new node has had no outage, so it need not prove that it is stable.

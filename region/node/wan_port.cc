@@ -12,6 +12,13 @@ bool WanPort::coordinates(PartitionId partition) const {
   return coordinator != nullptr && coordinator->active();
 }
 
+uint64_t WanPort::absent_regions(RegionId region) const {
+  uint64_t regions = 0;
+  for (const auto& [number, peer] : node_.state().peers.all())
+    if (peer.up && peer.region == region) regions |= peer.health.absent_regions;
+  return regions;
+}
+
 std::vector<NodeNumber> WanPort::slow_senders() const {
   std::vector<NodeNumber> out;
   for (const auto& [number, peer] : node_.state().peers.all())

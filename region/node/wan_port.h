@@ -26,6 +26,7 @@ class WanPort final : public wan::Port {
   }
   std::vector<NodeNumber> slow_senders() const override;
   bool is_backed_up(NodeNumber node) const override;
+  uint64_t absent_regions(RegionId region) const override;
   uint32_t process(NodeNumber node) const override {
     const region::Peer* peer = node_.state().peers.find(node);
     return peer == nullptr ? 0 : peer->random;

@@ -3,9 +3,11 @@
 // node::Readiness computes the health. Heartbeats, the client ports, the metrics and the status repeat it.
 // No state refuses a command on data.
 
+#include <bit>
 #include <cstdint>
 #include <optional>
 #include <string_view>
+#include <type_traits>
 
 namespace atolldb::region {
 
@@ -56,12 +58,19 @@ struct HealthSigns {
   bool has_expired_certificate = false;
   bool lacks_quorums = false;   // At least one partition of the region has no quorum.
   bool is_provisional = false;  // The region may still lack writes that it has missed (node::ReturnGate).
+  // A returning node hears no serving node in these regions (wan::Shipments::bit_of()), so it asks the
+  // serving regions to pass on their writes.
+  uint16_t absent_regions = 0;
 
   bool is_ready() const { return state == HealthState::serving; }
   // Returns whether applications should use another region.
   bool is_out() const { return state == HealthState::returning || state == HealthState::down; }
-  bool operator==(const HealthSigns&) const = default;
+  // Every frame and every output needs this comparison, so it compares one word.
+  bool operator==(const HealthSigns& other) const {
+    return std::bit_cast<uint64_t>(*this) == std::bit_cast<uint64_t>(other);
+  }
 };
+static_assert(std::has_unique_object_representations_v<HealthSigns>);
 
 // A node's health as the reply to Op::ping gives it.
 struct HealthReport {

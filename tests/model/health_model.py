@@ -3,11 +3,14 @@
 Each of two regions is `down`, `returning` or `serving`, and knows the last state that it has heard from the other.
 A serving region may accept a write, which the other region then lacks. A returning region waits only for the writes
 from before its return, and only while it hears a serving region. If it opens without those writes, it is
-`provisional`, and steps back when it hears a confirmed region. Heartbeats may be late, and links may be cut."""
+`provisional`, and steps back when it hears a confirmed region. Heartbeats may be late, and links may be cut.
+
+A second model has three regions, and follows one return. The third region may be dead or cut off, so the serving
+region passes on its writes. It owes only the writes that it had when it was asked."""
 
 import sys
 from itertools import permutations
-from typing import FrozenSet, Iterator, NamedTuple, Tuple
+from typing import FrozenSet, Iterator, NamedTuple, Optional, Tuple
 
 from state_graph import Graph, report, require
 
@@ -16,6 +19,7 @@ SILENT, DOWN, RETURNING, PROVISIONAL, SERVING = "silent", "down", "returning", "
 READY = (PROVISIONAL, SERVING)
 # Each scenario gives the numbers of outages, cuts and writes.
 SCENARIOS = {"outages": (3, 0, 2), "a cut": (2, 1, 2)}
+THREE_REGIONS = "three regions"
 MUTATIONS = {
     "a region returns at once": "outages",
     "a returning region is waited for": "outages",
@@ -23,6 +27,8 @@ MUTATIONS = {
     "lag takes a region out": "a cut",
     "a provisional region never steps back": "a cut",
     "provisional regions step back for each other": "a cut",
+    "a region waits only for the writes of the regions that it hears": THREE_REGIONS,
+    "a report counts although it ignores the request": THREE_REGIONS,
 }
 
 
@@ -30,7 +36,7 @@ class Region(NamedTuple):
     state: str = SERVING
     heard: Tuple[str, ...] = (SERVING,) * len(REGIONS)
     lacks: FrozenSet[int] = frozenset()  # These regions have writes that this region lacks.
-    missed: FrozenSet[int] = frozenset()  # The same holds for the writes from before the return.
+    missed: FrozenSet[int] = frozenset()  # This region lacks their writes from before its return.
 
 
 class State(NamedTuple):
@@ -113,9 +119,51 @@ def is_settled(state: State) -> bool:
     return all(region.state != RETURNING for region in state.regions)
 
 
+class Relay(NamedTuple):
+    """The numbers count the writes of the third region."""
+    written: int = 0
+    at_survivor: int = 0
+    at_home: int = 0
+    home: str = DOWN
+    missed: int = 0  # The survivor had so many writes when the return began.
+    hears_third: bool = True
+    owed: Optional[int] = None  # The survivor has been asked, and had so many writes then.
+    has_third_reported: bool = False
+    has_survivor_reported: bool = False
+    is_passed_on: bool = False
+
+
+def relay_moves(state: Relay, mutation: str) -> Iterator[Tuple[str, Relay]]:
+    if state.written < 3:
+        yield "write", state._replace(written=state.written + 1)
+    yield "replicate to the survivor", state._replace(at_survivor=state.written)
+    yield "lose the third region", state._replace(hears_third=False)
+    if state.home == DOWN:
+        yield "recover", state._replace(home=RETURNING, missed=state.at_survivor)
+    if state.home != RETURNING:
+        return
+    if state.hears_third:
+        yield "replicate home", state._replace(at_home=state.written, has_third_reported=True)
+    elif state.owed is None:
+        yield "hear the request", state._replace(owed=state.at_survivor)
+    else:
+        yield "replicate by a sync", state._replace(at_home=max(state.at_home, state.at_survivor))
+    is_paid = state.at_home >= state.owed if state.owed is not None else "ignores the request" in mutation
+    yield "hear a report", state._replace(has_survivor_reported=True, is_passed_on=is_paid)
+    has_third = state.has_third_reported if state.hears_third else state.is_passed_on or "that it hears" in mutation
+    if state.has_survivor_reported and has_third:
+        require(state.at_home >= state.missed, "a region returns without writes that the serving region had")
+        yield "open", state._replace(home=PROVISIONAL)
+
+
 def check(scenario: str, mutation: str) -> None:
-    Graph(State(), Model(scenario, mutation).moves).require_progress(is_settled, ("hear", "replicate", "open"))
+    fair = ("hear", "replicate", "open")
+    if scenario == THREE_REGIONS:
+        graph = Graph(Relay(), lambda state: relay_moves(state, mutation))
+        graph.require_progress(lambda state: state.home != RETURNING, fair)
+    else:
+        Graph(State(), Model(scenario, mutation).moves).require_progress(is_settled, fair)
 
 
 if __name__ == "__main__":
-    sys.exit(report(check, SCENARIOS, MUTATIONS))
+    sys.exit(report(check, [*SCENARIOS, THREE_REGIONS], MUTATIONS))

@@ -338,6 +338,8 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: health, survivor dies", survivor_dies_during_return},
       {"failover: health, cut return", return_is_cut_off},
       {"failover: health, deaf node", deaf_node_returns},
+      {"failover: health, absent region", third_region_is_absent},
+      {"failover: health, early cut", cut_follows_start},
       {"failover: health, flapping", quorum_flaps},
       {"failover: health, site", cut_off_site_is_down},
       {"failover: sites", sites_survive_faults},

@@ -219,6 +219,51 @@ void deaf_node_returns(uint64_t seed) {
   expect(at.wait([&] { return at.count(HealthState::serving) == 3; }), "the region does not return");
 }
 
+void third_region_is_absent(uint64_t seed) {
+  for (const bool is_dead : {true, false}) {
+    OutageStage at(Stage::options(seed, 3, 3));
+    const uint32_t survivor = 6;
+    at.set(0, "stock", "1");
+    at.kill({0, 1, 2});
+    at.write_backlog(is_dead ? 100 : 30);
+    expect(at.wait([&] { return at.call(survivor, {.op = region::Op::get, .key = "stock"}).value == "2"; }),
+           "the third region lacks the writes");
+    at.world.run_for(Duration::seconds(3));
+    if (is_dead) at.kill({3, 4, 5});
+    for (uint32_t from = 3; from < survivor; ++from)
+      for (uint32_t to = 0; to < 3; ++to) at.world.cut(from, to);
+    at.start({0, 1, 2});
+    expect(at.world.run_until([&] { return at.count(HealthState::serving) > 0; }, Duration::seconds(28)),
+           "a region that hears only one other region does not return");
+    expect(at.call(0, {.op = region::Op::get, .key = "stock"}).value == "2",
+           "a region is ready without writes that a serving region has");
+  }
+}
+
+void cut_follows_start(uint64_t seed) {
+  OutageStage at(seed);
+  at.kill({0, 1, 2, 3, 4, 5});
+  at.start({0, 1, 2, 3, 4, 5});
+  const auto health = [&](uint32_t machine) { return at.world.engine(machine).health(); };
+  // The cut comes when one region is confirmed, and the other still waits for a report.
+  uint32_t provisional = 0;
+  const auto is_uneven = [&] {
+    for (provisional = 0; provisional < 6; ++provisional)
+      if (at.world.serves(provisional) && at.world.serves(5 - provisional) &&
+          health(provisional).is_ready() && health(provisional).is_provisional &&
+          !health(5 - provisional).is_provisional)
+        return true;
+    return false;
+  };
+  if (!at.world.run_until(is_uneven, Duration::seconds(5), Duration::millis(5))) return;
+  for (uint32_t i = 0; i < 3; ++i) at.cut_from_abroad(i, true);
+  at.world.run_for(Duration::seconds(10));
+  at.write_backlog(30);
+  for (uint32_t i = 0; i < 3; ++i) at.cut_from_abroad(i, false);
+  expect(!at.world.run_until([&] { return health(provisional).is_out(); }, Duration::seconds(10)),
+         "a cut takes a region out that has missed no write");
+}
+
 void quorum_flaps(uint64_t seed) {
   OutageStage at(seed);
   int returns = 0;

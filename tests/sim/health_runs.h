@@ -10,7 +10,7 @@ namespace atolldb::sim {
 void quorum_is_lost_and_returns(uint64_t seed);
 // A region is ready only after it has fetched 20 MB over a slow link, and within 3 s after that.
 void region_returns_with_backlog(uint64_t seed);
-// The same holds for a region whose processes were paused, and have old heartbeats in their queues.
+// A paused region also returns only with its backlog, although it has old heartbeats in its queues.
 void paused_region_returns(uint64_t seed);
 // One hung disk makes its node `avoid`, and two make the region `down` within 8 s.
 void disks_hang(uint64_t seed);
@@ -22,6 +22,10 @@ void survivor_dies_during_return(uint64_t seed);
 void return_is_cut_off(uint64_t seed);
 // A node that hears no other region waits with the rest of its returning region.
 void deaf_node_returns(uint64_t seed);
+// A region returns with the writes of a dead or unreachable region, which a third region passes on.
+void third_region_is_absent(uint64_t seed);
+// A cut that begins just after a start, while a region is still provisional, takes no region out of service.
+void cut_follows_start(uint64_t seed);
 // A region whose quorum comes and goes every 5 s returns at most three times in two minutes.
 void quorum_flaps(uint64_t seed);
 // A site of a stretched cluster is `down` while it is cut off, and is never `returning`.

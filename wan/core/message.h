@@ -168,7 +168,7 @@ struct Inventory {  // Lets the receiver pull updates of regions that the sender
   bool answer = false;  // This replies to an Inventory whose sender lacked something, and gets no reply.
   void fields(auto& io) { io(partition, clock, silent, answer); }
 };
-// Answers an Exchange that offers updates of departed regions. The sender's region has committed `dots`.
+// Answers an Exchange that offers updates of third regions. The sender's region has committed `dots`.
 struct Holds {
   PartitionId partition{};
   crdt::DotSet dots;
@@ -185,11 +185,14 @@ struct Shipped {
   // All updates from before this agreed time are acknowledged, or have left in parcels for `sent_to`.
   uint64_t sent_until_ms = 0;
   std::vector<NodeNumber> sent_to = {};
+  // The receiver has the updates of these third regions that the sender had when it was asked (rule 109).
+  uint64_t passed_on = 0;
   static constexpr uint64_t kUnknownLag = UINT64_MAX;  // The sender is older than format 16.
   void fields(auto& io) {
     io(until_ms, partitions);
     io.behind(lag_ms != kUnknownLag, lag_ms, is_partial);
-    io.behind(sent_until_ms != 0, sent_until_ms, sent_to);
+    io.behind(sent_until_ms != 0 || passed_on != 0, sent_until_ms, sent_to);
+    io.behind(passed_on != 0, passed_on);
   }
 };
 // Asks for a Reached as soon as the receiver's region has committed `dots` (confirmations.h).

@@ -44,6 +44,8 @@ class Port {
   virtual std::vector<NodeNumber> slow_senders() const = 0;
   // Returns whether the link to the node is so slow that send() makes copies of acknowledgements.
   virtual bool is_backed_up(NodeNumber /*node*/) const { return false; }
+  // Returns the regions whose updates the returning nodes of `region` ask for (see Shipments::bit_of()).
+  virtual uint64_t absent_regions(RegionId /*region*/) const { return 0; }
   // Returns a number that changes each time the node starts.
   virtual uint32_t process(NodeNumber node) const = 0;
   // Returns a number that no other process of this node has.

@@ -1,12 +1,13 @@
 #pragma once
-// Remembers up to which moment this region has all writes of each other region, so that an operator who gives
-// a region up learns which writes may be lost (docs/internals/replication.md, rule 29). The coordinators of
-// the other region report that moment in Shipped messages. Nothing here is durable, and no rule depends on
-// it.
+// Remembers up to which moment this region has all writes of each other region. An operator who gives a
+// region up thus learns which writes may be lost (docs/internals/replication.md, rule 29), and a returning
+// region learns when it has caught up (rule 109). The coordinators of the other region report that moment in
+// Shipped messages. Nothing here is durable, and no rule of replication depends on it.
 
 #include <algorithm>
 #include <cstdint>
 #include <map>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -24,31 +25,51 @@ class Shipments {
     partitions[byte] = static_cast<char>(partitions[byte] | 1 << raw(partition) % 8);
   }
 
+  // Returns the region's bit in a set of regions. Regions that share a bit only cause needless offers.
+  static uint64_t bit_of(RegionId region) { return uint64_t{1} << raw(region) % 16; }
+
   void note(RegionId from, const Shipped& m) {
-    std::vector<uint64_t>& until_ms = until_ms_[from];
+    std::vector<Report>& reports = reports_[from];
     const size_t count = std::min(m.partitions.size() * 8, kPartitionsMax);
-    if (until_ms.size() < count) until_ms.resize(count);
+    if (reports.size() < count) reports.resize(count);
     for (size_t p = 0; p < count; ++p) {
+      if ((m.partitions[p / 8] >> p % 8 & 1) == 0) continue;
+      Report& known = reports[p];
       // A much earlier moment shows that the clocks were set back, so the known moment would claim too much.
-      const bool replaces = m.until_ms > until_ms[p] || until_ms[p] - m.until_ms > kSetBackMs;
-      if (replaces && (m.partitions[p / 8] >> p % 8 & 1) != 0) until_ms[p] = m.until_ms;
+      if (m.until_ms > known.until_ms || known.until_ms - m.until_ms > kSetBackMs)
+        known.until_ms = m.until_ms;
+      known.passed_on = m.passed_on;
     }
   }
 
   // Returns the moment for each region that has reported on all of its `partitions`.
   std::vector<std::pair<RegionId, uint64_t>> until_ms(uint32_t partitions) const {
     std::vector<std::pair<RegionId, uint64_t>> out;
-    for (const auto& [region, until_ms] : until_ms_)
-      if (until_ms.size() >= partitions)
-        out.emplace_back(region, *std::min_element(until_ms.begin(), until_ms.begin() + partitions));
+    for (const auto& [region, reports] : reports_)
+      if (reports.size() >= partitions)
+        out.emplace_back(
+            region, std::ranges::min(std::span(reports).first(partitions), {}, &Report::until_ms).until_ms);
     return out;
+  }
+
+  // Returns whether `from` has passed on the updates of all `regions` (see bit_of()), in all `partitions`.
+  bool has_passed_on(RegionId from, uint64_t regions, uint32_t partitions) const {
+    if (regions == 0) return true;
+    const auto at = reports_.find(from);
+    return at != reports_.end() && at->second.size() >= partitions &&
+           std::ranges::all_of(std::span(at->second).first(partitions),
+                               [&](const Report& one) { return (one.passed_on & regions) == regions; });
   }
 
  private:
   static constexpr size_t kPartitionsMax = size_t{1} << 16;
   static constexpr uint64_t kSetBackMs = 60'000;
 
-  std::map<RegionId, std::vector<uint64_t>> until_ms_;  // by partition
+  struct Report {
+    uint64_t until_ms = 0;
+    uint64_t passed_on = 0;
+  };
+  std::map<RegionId, std::vector<Report>> reports_;  // by partition
 };
 
 }  // namespace atolldb::wan

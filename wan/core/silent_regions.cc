@@ -1,5 +1,6 @@
 // Passes on the updates of silent regions, which have not answered for long, to other regions that may lack
-// them (rule 19 of docs/internals/replication.md). A silent region cannot resend its updates itself.
+// them (rule 19 of docs/internals/replication.md). A silent region cannot resend its updates itself. A
+// returning region asks for such updates at once (rule 109).
 
 #include "wan/core/silent_regions.h"
 
@@ -8,6 +9,10 @@
 #include "wan/core/streams.h"
 
 namespace atolldb::wan {
+
+namespace {
+constexpr Duration kOfferEvery = Duration::millis(500);
+}  // namespace
 
 void Streams::tell_of_silent_regions() {
   for (const PartitionId partition : silent_.partitions()) {
@@ -25,6 +30,30 @@ void Streams::tell_of_silent_regions() {
     if (const auto place = silent_.next(partition, has, others.size(), now_.monotonic))
       send(others[*place], inventory(partition, silent));
   }
+}
+
+// Offers a returning region the updates of `regions`, and returns whether it has them. Only the updates from
+// before its request are owed, so a region that goes on writing cannot delay the return. The first offer
+// waits, because the connections of a new process come up one after the other.
+bool Streams::pass_on(const Key& key, uint64_t regions) {
+  const auto at = sending_.find(key);
+  if (at == sending_.end() || !at->second.open) return false;
+  Sending& sending = at->second;
+  if (const uint64_t before = std::exchange(sending.asked_regions, regions); before != regions) {
+    const bool has_grown = (regions & ~before) != 0;
+    if (has_grown) sending.next_offer = now_.monotonic + kOfferEvery;
+    sending.owed =
+        crdt::restrict_to(has_grown ? port_.committed(key.first) : sending.owed, [&](const Actor& actor) {
+          const RegionId writer = port_.region_of(actor.node);
+          return writer != port_.region() && (Shipments::bit_of(writer) & regions) != 0;
+        });
+  }
+  if (regions == 0 || sending.holds.covers(sending.owed)) return true;
+  if (now_.monotonic >= sending.next_offer) {
+    sending.next_offer = now_.monotonic + kOfferEvery;
+    send(sending.target, Exchange{key.first, sending.owed});
+  }
+  return false;
 }
 
 // The version vector includes uncommitted updates, because a new coordinator may report watermarks as covered

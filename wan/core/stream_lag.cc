@@ -137,7 +137,10 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   uint64_t until_ms = now_ms, longest_ms = 0, longest_unsent_ms = 0;
   bool is_partial = coordinated.empty() && sweeps_ < kSweepsOfStart;
   std::set<NodeNumber> sent_to;
+  const uint64_t absent = port_.absent_regions(region);
+  bool has_passed_on = true;
   for (const PartitionId partition : coordinated) {
+    has_passed_on &= pass_on({partition, region}, absent);
     const auto ms = shipped_until_ms(partition, region);
     const auto age_ms = lag_ms({partition, region}, ms);
     is_partial = is_partial || !age_ms;
@@ -156,9 +159,9 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   counted_[region].unacknowledged_ms = longest_ms;
   encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms, is_partial,
                  longest_unsent_ms < longest_ms ? now_ms - longest_unsent_ms : 0,
-                 std::vector(sent_to.begin(), sent_to.end())},
+                 std::vector(sent_to.begin(), sent_to.end()), has_passed_on ? absent : 0},
          message);
-  if (longest_ms >= kLimitedLagMs) lagging_.insert(region);
+  if (longest_ms >= kLimitedLagMs || (absent != 0 && !has_passed_on)) lagging_.insert(region);
 }
 
 void Streams::append_shipped(NodeNumber to, Bytes& frame) {
@@ -241,6 +244,15 @@ std::optional<uint64_t> Streams::excess_lag_ms(RegionId region) const {
   const Duration overdue = std::max(now_.monotonic - *heard - kSweepEvery * 2, Duration{});
   const uint64_t ms = std::max(behind_ms(region), static_cast<uint64_t>(overdue.as_millis()));
   return ms - std::min(ms, round_trip_ms(region));
+}
+
+bool Streams::reports_backlog(RegionId region, Duration age) const {
+  const uint64_t least_ms = kLimitedLagMs + round_trip_ms(region);
+  return std::ranges::any_of(reported_lags_, [&](const auto& one) {
+    const ReportedLag& report = one.second;
+    return port_.region_of(one.first) == region && report.ms >= least_ms &&
+           now_.monotonic - report.heard + Duration::millis(static_cast<int64_t>(report.ms)) >= age;
+  });
 }
 
 // A receiver also sends Acks with `held` while a large frame arrives, so a backed-up link is checked first.

@@ -93,7 +93,10 @@ void Streams::on(const Ack& m) {
     sending.session_mark_due = marked_ != crdt::Hlc{};
     if (sending.session_mark_due) port_.mark(m.partition, marked_, false);
   }
-  if (opened || another) sending.holds.clear();
+  if (opened || another) {
+    sending.holds.clear();
+    sending.asked_regions = 0;
+  }
   sending.target = m.coordinator;
   sending.process = process;
   silent_.note_answer(m.partition, region);

@@ -125,6 +125,8 @@ class Streams final : private MessageHandler {
   Lag lag(RegionId region) const;
   // Returns Lag::behind_ms without the round trip, or nothing until a node of the region has reported a lag.
   std::optional<uint64_t> excess_lag_ms(RegionId region) const;
+  // Returns whether the region reports a lag that began at least `age` ago. Silence is no such evidence.
+  bool reports_backlog(RegionId region, Duration age) const;
   // Returns the updates that the region has acknowledged to this node's stream, if there is such a stream.
   crdt::DotSet acknowledged(PartitionId partition, RegionId region) const {
     const auto at = sending_.find({partition, region});
@@ -173,7 +175,11 @@ class Streams final : private MessageHandler {
     Instant asked{INT64_MIN / 2};
     Instant exchange_asked{INT64_MIN / 2};
     ConvergenceSample sample;
-    crdt::DotSet holds;  // updates of departed regions that the target has confirmed
+    crdt::DotSet holds;  // updates of third regions that the target has confirmed
+    // The returning target has asked for the updates of these regions, and `owed` were committed here then.
+    uint64_t asked_regions = 0;
+    crdt::DotSet owed;
+    Instant next_offer;
   };
   struct Receiving {
     NodeNumber sender{};
@@ -254,6 +260,7 @@ class Streams final : private MessageHandler {
   void mark_for_sessions();
   void look_if_covered(const Key& key);
   void tell_of_silent_regions();
+  bool pass_on(const Key& key, uint64_t regions);
   Inventory inventory(PartitionId partition, const std::vector<RegionId>& silent) const;
   void ask_for_exchange(PartitionId partition, Sending& sending);
   void offer_backlog(const Key& key, Sending& sending);

@@ -171,7 +171,8 @@ struct FrameHeader {
     io.behind(hints && with_time && (time.logged_ms > 0 || is_slow), time.logged_ms);
     io.behind(hints && is_slow, disk_is_behind, merge_steps);
     io.behind(hints && with_health, health.state, health.reason, health.has_hung_disk,
-              health.has_expired_certificate, health.lacks_quorums, health.is_provisional);
+              health.has_expired_certificate, health.lacks_quorums, health.is_provisional,
+              health.absent_regions);
   }
 };
 
