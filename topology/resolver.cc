@@ -23,7 +23,6 @@ namespace {
 
 constexpr size_t kThreadsMax = 8;  // Slow lookups block at most this many threads.
 constexpr std::chrono::seconds kLookupPatience{1};
-constexpr std::chrono::seconds kLateAnswerLasts{60};  // After that, the address may belong to somebody else.
 using Clock = std::chrono::steady_clock;
 
 Result<sockaddr_storage> ask_system(const Address& named, int flags) {
@@ -84,8 +83,10 @@ struct Resolver::Request {
 };
 
 struct Resolver::Shared {
-  explicit Shared(Lookup&& lookup)
-      : look_up(std::move(lookup)), fd(timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)) {
+  Shared(Lookup&& lookup, std::chrono::seconds lasts)
+      : look_up(std::move(lookup)),
+        late_answer_lasts(lasts),
+        fd(timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)) {
     ensure(fd >= 0, "the system has a descriptor for a timer");
   }
   ~Shared() { close(fd); }
@@ -95,6 +96,7 @@ struct Resolver::Shared {
   void set_timer() const;
 
   const Lookup look_up;
+  const std::chrono::seconds late_answer_lasts;
   const int fd;
   std::mutex mutex;  // guards what follows
   std::vector<Request> requests;
@@ -131,7 +133,7 @@ void Resolver::Shared::tell(const Address& named, const Result<sockaddr_storage>
     request.due = {};
     is_awaited = true;
   }
-  if (answer && !is_awaited) late[named.text()] = {*answer, Clock::now() + kLateAnswerLasts};
+  if (answer && !is_awaited) late[named.text()] = {*answer, Clock::now() + late_answer_lasts};
   set_timer();
 }
 
@@ -146,8 +148,8 @@ void Resolver::Shared::set_timer() const {
   timerfd_settime(fd, 0, &timer, nullptr);
 }
 
-Resolver::Resolver(Lookup look_up, WorkingAddresses* working)
-    : working_(working), shared_(std::make_shared<Shared>(std::move(look_up))) {}
+Resolver::Resolver(Lookup look_up, WorkingAddresses* working, std::chrono::seconds late_answer_lasts)
+    : working_(working), shared_(std::make_shared<Shared>(std::move(look_up), late_answer_lasts)) {}
 
 Resolver::~Resolver() {
   const std::lock_guard lock(shared_->mutex);

@@ -8,6 +8,7 @@
 
 #include <sys/socket.h>
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -40,8 +41,12 @@ class Resolver {
  public:
   using Lookup = std::function<Result<sockaddr_storage>(const Address&)>;
 
+  // After this time, the address in a late answer may belong to somebody else.
+  static constexpr std::chrono::seconds kLateAnswerLasts{60};
+
   // `working` may be null, and otherwise must outlive this object.
-  explicit Resolver(Lookup look_up = find_address, WorkingAddresses* working = nullptr);
+  explicit Resolver(Lookup look_up = find_address, WorkingAddresses* working = nullptr,
+                    std::chrono::seconds late_answer_lasts = kLateAnswerLasts);
   ~Resolver();  // does not wait for lookups that are under way
   Resolver(const Resolver&) = delete;
   Resolver& operator=(const Resolver&) = delete;

@@ -57,6 +57,10 @@ struct Roaming : World {
     answer(call, done());
     return region_of(call);
   }
+  void pass_until(const auto& holds) {
+    for (int steps = 0; steps < 6'000 && !holds(); ++steps) pass(Duration::millis(10));
+    REQUIRE(holds());
+  }
   // Returns the reasons that were reported since the last call.
   std::vector<MoveReason> reasons() {
     std::vector<MoveReason> out;
@@ -231,7 +235,7 @@ TEST_CASE("client regions: a region falls silent, calls go on elsewhere within a
   for (const NodeNumber node : w.topology.region(kEu).nodes) w.mute.insert(node);
   const Instant start = w.now;
   w.submit(get());
-  while (w.region_of(w.sent.back()) == "eu") w.pass(Duration::millis(10));
+  w.pass_until([&w] { return w.region_of(w.sent.back()) != "eu"; });
   CHECK(w.now - start < Duration::seconds(1));
   w.answer(w.sent.back(), done());
   w.sent.clear();
@@ -269,7 +273,7 @@ TEST_CASE("client regions: the nodes report no health, a read of the failed key 
   w.answer(w.next_sent(), rejected(Errc::unavailable));
   w.pass(Duration::millis(10));
   w.answer(w.next_sent(), done());
-  while (w.sent.empty()) w.pass(Duration::millis(10));
+  w.pass_until([&w] { return !w.sent.empty(); });
   const auto trial = w.next_sent();
   CHECK(trial.request.op == Op::type);
   CHECK(trial.request.key == "cart");
@@ -289,7 +293,7 @@ TEST_CASE("client regions: a region comes and goes, it is left for longer each t
     REQUIRE(w.core.is_away(kEu));
     w.dead.clear();
     const Instant left = w.now;
-    while (w.core.is_away(kEu)) w.pass(Duration::millis(10));
+    w.pass_until([&w] { return !w.core.is_away(kEu); });
     absences.push_back(w.now - left);
   }
   CHECK(absences.front() < Duration::millis(1'500));

@@ -5,8 +5,8 @@
 
 #include <atomic>
 #include <catch2/catch.hpp>
+#include <chrono>
 #include <future>
-#include <thread>
 
 namespace atolldb::topology {
 namespace {
@@ -90,28 +90,36 @@ TEST_CASE("resolver: a name stops resolving, its last working address is used", 
   CHECK_FALSE(found.fault.empty());
 }
 
-TEST_CASE("resolver: the name server is slow, the next request gets its late answer", "[topology]") {
-  // Only the first lookup ever succeeds.
-  const auto gate = std::make_shared<std::promise<void>>();
-  const auto lookups = std::make_shared<std::atomic<int>>(0);
+TEST_CASE("resolver: the name server is slow, the next request gets its late answer unless that has expired",
+          "[topology]") {
+  struct Lookups {
+    std::atomic<int> count = 0;
+    std::promise<void> may_answer, has_answered;
+  };
+  const auto lookups = std::make_shared<Lookups>();
+  const std::future<void> has_answered = lookups->has_answered.get_future();
+  const bool expires = GENERATE(false, true);
   WorkingAddresses working(WorkingAddresses::Numbers{{"eu-1.test", "127.0.0.2"}});
+  // Only the first lookup ever succeeds.
   Resolver resolver(
-      [gate, lookups](const Address& named) -> Result<sockaddr_storage> {
-        if (++*lookups > 1) return {Errc::io, "no answer"};
-        gate->get_future().wait();
+      [lookups](const Address& named) -> Result<sockaddr_storage> {
+        if (++lookups->count > 1) return {Errc::io, "no answer"};
+        lookups->may_answer.get_future().wait();
+        lookups->has_answered.set_value_at_thread_exit();
         return find_address({"127.0.0.3", named.port});
       },
-      &working);
+      &working, std::chrono::hours(expires ? 0 : 1));
   const auto look_up = [&] {
     resolver.find(1, {"eu-1.test", 7001});
     return endpoint_of(*wait_for(resolver, 1)[0].address);
   };
   CHECK(look_up() == "tcp://127.0.0.2:7001");
-  gate->set_value();
-  std::this_thread::sleep_for(std::chrono::milliseconds(50));  // The answer usually finds no request now.
-  while (look_up() != "tcp://127.0.0.3:7001") REQUIRE(*lookups <= 1);
+  lookups->may_answer.set_value();
+  has_answered.wait();
+  const std::string expected = expires ? "127.0.0.2" : "127.0.0.3";
+  CHECK(look_up() == "tcp://" + expected + ":7001");
   resolver.note_working(1);
-  CHECK(working.find("eu-1.test") == "127.0.0.3");
+  CHECK(working.find("eu-1.test") == expected);
 }
 
 }  // namespace atolldb::topology
