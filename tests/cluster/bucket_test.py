@@ -18,6 +18,7 @@ from continuous_backup_test import CHANGES, STREAM, now_ms
 from encrypted_backup_test import EncryptedTest
 from machines import Machine
 from object_store import SECRET, Fault, ObjectStore, Relay, isolate
+from walkthrough import steps
 
 store = ObjectStore()
 
@@ -256,7 +257,7 @@ class Page(recovery_test.PageTest):
     def prepare_machine(self, machine: Machine) -> None:
         machine.environment.update(store.variables)
         (machine.root / "etc/default").mkdir()
-        settings = self.page.split("```ini\n")[1].split("```")[0]
+        settings = re.findall(r"(?s)```ini .*?\n(.*?)```", steps(7, 7))[0]
         for name, value in store.variables.items():
             settings, count = re.subn(f"(?m)^{name}=.*", f"{name}={value}", settings)
             self.assertEqual(count, 1)

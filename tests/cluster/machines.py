@@ -3,6 +3,7 @@
 Without systemd, both commands print how to start the node. A machine does so in place of systemd."""
 
 import os
+import re
 import shlex
 import subprocess
 import tempfile
@@ -11,10 +12,10 @@ import unittest
 from pathlib import Path
 from typing import Optional
 
-from cluster import COMMAND_SECONDS_MAX
-from walkthrough import make_certificate
-from pages import BUILD
+from cluster import COMMAND_SECONDS_MAX, wait_until
+from pages import BUILD, SOURCE
 from ports import free_ports
+from walkthrough import address_of
 
 
 class Command:
@@ -68,8 +69,27 @@ class Machine:
         self.commands: list[Command] = []
 
     def install_certificate(self) -> None:
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-days", "90", "-subj",
+                        "/CN=" + self.name, "-addext", "subjectAltName=IP:" + address_of(self.name), "-out", "tls.pem",
+                        "-keyout", "tls.key"], cwd=self.etc, check=True, capture_output=True)
         with self.trusted.open("a") as trusted:
-            trusted.write(make_certificate(self.name, self.etc))
+            trusted.write((self.etc / "tls.pem").read_text())
+
+    def local(self, text: str) -> str:
+        """Moves the manual's paths into this machine's folder. A path behind a colon is that of another machine."""
+        text = text.replace("/usr/bin/atoll", "atoll")
+        return re.sub(r"(?<!:)/(etc/(atoll|default|haproxy|ssl)|var/lib/atoll)", str(self.root) + r"\g<0>", text)
+
+    def start_backup_unit(self, name: str) -> Command:
+        unit = self.local(Path(SOURCE, "tools/debian", name + ".service").read_text())
+        settings = dict(re.findall(r"(?m)^(\w+)=(.*)", unit.replace("\\\n", "").replace("$$", "$")))
+        (self.root / "var/lib" / settings["StateDirectory"]).mkdir()
+        variables, file = re.findall("(?m)^Environment=(.*)", unit), Path(settings["EnvironmentFile"].lstrip("-"))
+        variables += file.read_text().split() if file.exists() else []
+        service = self.start(["env", *shlex.split(" ".join([*variables, settings["ExecStart"]]))])
+        wait_until("the service follows", lambda: "can be restored" in service.out or service.process.poll())
+        assert service.process.poll() is None, service.finish().err
+        return service
 
     def start(self, words: list[str], typed: str = "") -> Command:
         if words[1:3] in (["node", "init"], ["node", "join"]):

@@ -2,8 +2,6 @@
 """The README and the manual's procedures work as written, and the manual explains every alert."""
 
 import os
-import re
-import shlex
 import shutil
 import subprocess
 import sys
@@ -11,9 +9,7 @@ import unittest
 
 import redis
 
-import walkthrough
-from cluster import Cluster, long_only, main
-from machines import MachinesTest
+from cluster import Cluster, main
 from pages import SOURCE, PageTest
 from redis_server import RedisServer
 
@@ -31,21 +27,6 @@ class ExamplesTest(PageTest):
 
     def test_caches(self):
         self.run_page_after_quickstart("docs/operations/caches.md")
-
-
-@unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
-@long_only
-class InstallationTest(MachinesTest):
-    def run_on(self, name, command, typed):
-        command = command.replace("-p 7000", "-p {}".format(self.base))
-        command = re.sub(r"((?:join|context add shop) [\d.]+)", r"\1:{}".format(self.base + 3000), command)
-        done = self.machine(name).start(shlex.split(command), typed).finish()
-        return done.status, done.out, done.err
-
-    def test_three_regions_and_a_fourth(self):
-        for name in walkthrough.NODES:
-            self.machine(name).install_certificate()
-        walkthrough.follow_manual(self, self.run_on, lambda name: self.machine(name).kill())
 
 
 class MigrationTest(unittest.TestCase):

@@ -441,5 +441,7 @@ foreach name, suite : {'Joins': 'cluster', 'Faults': 'long'}
   test('cluster join ' + name, python, args: [files('join_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 1800)
 endforeach
-test('cluster installation', python, args: [files('manual_test.py'), '--long', 'InstallationTest'],
+test('cluster deployment', python, args: [files('deployment_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster deployment, with a fourth region', python, args: [files('deployment_test.py'), '--long'],
   env: {'ATOLL': atoll_exe.full_path()}, depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)

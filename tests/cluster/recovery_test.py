@@ -20,18 +20,18 @@ from machines import MachinesTest
 from pages import SOURCE, pattern
 from resp_client import Client
 from upgrade_test import RELEASE_0_5, RELEASE_0_6, build_release
-from walkthrough import SECRET
+from walkthrough import SECRET, steps
 
 
 class PageTest(MachinesTest):
-    """Follows docs/operations/recovery.md. The machine eu-1 is first the machine "old", and then "new"."""
+    """Starts the backup of docs/operations/three-regions.md on the machine "old", and follows
+    docs/operations/recovery.md on the machine "new"."""
 
     page = Path(SOURCE, "docs/operations/recovery.md").read_text()
 
     def local(self, machine, text):
-        text = re.sub(r"/(etc|etc/default|var/lib)/atoll", lambda path: str(machine.root) + path[0], text)
         text = text.replace("shop 10.1.0.1", "shop 10.1.0.1:%d" % (self.base + 3000))
-        return text.replace("10.1.0.1", "127.0.0.1").replace("/usr/bin/atoll", "atoll")
+        return machine.local(text.replace("10.1.0.1", "127.0.0.1"))
 
     def type(self, machine, line, typed=""):
         line = self.local(machine, line)
@@ -42,23 +42,13 @@ class PageTest(MachinesTest):
         self.assertEqual(done.status, 0, (line, done.out, done.err))
         return done.out
 
-    def start_unit(self, machine, name):
-        unit = self.local(machine, Path(SOURCE, "tools/debian", name + ".service").read_text())
-        settings = dict(re.findall(r"(?m)^(\w+)=(.*)", unit.replace("\\\n", "").replace("$$", "$")))
-        (machine.root / "var/lib" / settings["StateDirectory"]).mkdir()
-        variables, file = re.findall("(?m)^Environment=(.*)", unit), Path(settings["EnvironmentFile"].lstrip("-"))
-        variables += file.read_text().split() if file.exists() else []
-        service = machine.start(["env", *shlex.split(" ".join([*variables, settings["ExecStart"]]))])
-        wait_until("the service follows", lambda: "can be restored" in service.out or service.err)
-        self.assertEqual(service.err, "")
-
     def follow(self, text, node):
         secret = ""
         for name, line, shown in re.findall(r"(?ms)^([\w-]+)\$ (.*?)\n(.*?)(?=^[\w-]+\$ |^```)", text):
             machine = self.machine("work") if name == "work" else node
             if line.startswith("systemctl enable"):
-                self.start_unit(machine, line.split()[-1])
-            elif not line.startswith("chown"):
+                self.assertEqual(machine.start_backup_unit(line.split()[-1]).err, "")
+            elif not line.startswith(("chown", "chmod")):
                 shown, asks = re.subn("Credential: .*\n", "", shown)
                 out = self.type(machine, line.replace("PUBLIC-KEY", secret), secret * asks)
                 for placeholder in re.findall("PUBLIC-KEY|CREDENTIAL-OF-ops", shown):
@@ -84,7 +74,7 @@ class PageTest(MachinesTest):
         wait_until("the backup has passed a time", lambda: machine.start(words).finish().status == 0)
 
     def recover(self, location):
-        preparing, recovering = self.page.split("\n## Recovering\n")
+        preparing, recovering = steps(7, 7).split("```console")[1], self.page.split("\n## Recovering\n")[1]
         old, new, work = map(self.machine, ("old", "new", "work"))
         for machine in (old, new):
             self.prepare_machine(machine)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Installs three regions with users and TLS from the Debian packages, as the manual says, and counts the commands.
-Then a fourth region is added and given up. Each machine is a container with its own files and its own systemd. The
-containers share a network that has only loopback addresses.
+"""Follows docs/operations/three-regions.md with the Debian packages. Then a fourth region is added and given up. Each
+machine is a container with its own files and its own systemd. The containers share a network that has only loopback
+addresses, and a folder that stands in for the bucket.
 
     [ATOLL_PROGRAMS=BUILD_DIR] [ATOLL_PARTITIONS=N] three_regions_test.py
 
@@ -9,7 +9,6 @@ ATOLL_PARTITIONS shortens the test, because each join then moves fewer partition
 
 import os
 import re
-import shlex
 import shutil
 import signal
 import subprocess
@@ -43,15 +42,17 @@ class ThreeRegions(FolderTest):
     def setUp(self) -> None:
         build_packages(SOURCE, "1", self.folder / "packages")
         debian = Debian(self.folder / "image")
-        debian.run("apt-get", "install", "-y", "--no-install-recommends", "systemd-sysv", "redis-tools")
+        debian.run("apt-get", "install", "-y", "--no-install-recommends", "systemd-sysv", "redis-tools", "openssl",
+                   "haproxy", "python3-redis")
+        debian.run("systemctl", "disable", "haproxy")
         debian.install(self.folder / "packages")
         for unneeded in ("packages", "var/cache/apt", "var/lib/apt/lists"):
             shutil.rmtree(debian.root / unneeded)
         self.containers: dict[str, subprocess.Popen] = {}
-        for name in ("work", *walkthrough.NODES):
+        (self.folder / "backups").mkdir()
+        (self.folder / "backups").chmod(0o777)
+        for name in ("work", "app", *walkthrough.NODES):
             self.boot(name, debian.root)
-        (self.folder / "work/trusted.pem").write_text("".join(
-            walkthrough.make_certificate(node, self.folder / node / "etc/atoll") for node in walkthrough.NODES))
 
     def init_of(self, name: str) -> str:
         """Returns the process id of the container's systemd."""
@@ -72,7 +73,8 @@ class ThreeRegions(FolderTest):
             self.addCleanup(remove_cgroup, group)
         self.containers[name] = subprocess.Popen(
             ["systemd-nspawn", "--quiet", "--boot", "--register=no", "--keep-unit", network, "--console=pipe",
-             f"--directory={root}"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, start_new_session=True,
+             f"--directory={root}", f"--bind={self.folder}/backups:/backups"],
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, start_new_session=True,
             preexec_fn=lambda: [(group / "cgroup.procs").write_text("0") for group in groups])
         self.addCleanup(self.destroy, name)
         wait_until(name + " has its own files",
@@ -88,13 +90,17 @@ class ThreeRegions(FolderTest):
     def run_on(self, name: str, command: str, typed: str = "") -> tuple[int, str, str]:
         if command.startswith("atoll node init") and "ATOLL_PARTITIONS" in os.environ:
             command += " --partitions " + os.environ["ATOLL_PARTITIONS"]
+        command, typed = (text.replace("s3://", "/") for text in (command, typed))
         done = subprocess.run(["nsenter", "--target", self.init_of(name), "--mount", "--uts", "--ipc", "--net", "--pid",
-                               "--", *shlex.split(command)], input=typed, capture_output=True, text=True, timeout=600,
-                              env={**ENVIRONMENT, "HOME": "/root", "SSL_CERT_FILE": "/trusted.pem"})
+                               "--", "bash", "-c", "cd; " + command], input=typed, capture_output=True, text=True,
+                              timeout=600, env={**ENVIRONMENT, "HOME": "/root"})
         return done.returncode, done.stdout, done.stderr
 
     def test_the_manual(self) -> None:
-        secrets = walkthrough.follow_manual(self, self.run_on, self.destroy)
+        operator = walkthrough.Operator(self, self.run_on)
+        operator.install_three_regions()
+        operator.add_and_lose_a_region(self.destroy)
+        secrets = [text for name, text in operator.pasted.items() if name != "PUBLIC-KEY"]
         secrets.append((self.folder / "eu-1/etc/atoll/token.key").read_text().strip())
         for node in walkthrough.NODES[:9]:
             self.assertEqual(self.run_on(node, "systemctl is-enabled atoll@" + node)[1], "enabled\n")

@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""docs/operations/three-regions.md works as printed, from the certificates to the loss and the return of a region.
+
+The machines are folders in a network namespace, and the bucket is in a real SeaweedFS. This test stands in for systemd,
+and kills the nodes that the page stops. tests/packages/three_regions_test.py uses the real packages."""
+
+import os
+import re
+import shlex
+import shutil
+import socket
+import sys
+import unittest
+
+from cluster import LONG_RUN, SKIPPED, main, wait_until
+from machines import Machine, MachinesTest
+from object_store import ObjectStore, isolate
+from walkthrough import PAGES, Operator, address_of, steps
+
+
+def listens(address: str, port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex((address, port)) == 0
+
+
+class Deployment(MachinesTest):
+    def setUp(self) -> None:
+        super().setUp()
+        self.base = 7000
+        self.store = ObjectStore()
+        self.store.create()
+        self.addCleanup(self.store.close)
+        self.store.start()
+        self.machine("work").environment.update(self.store.variables)
+        for machine, folder in (("app", "etc/haproxy"), ("app", "etc/ssl"), ("ap-1", "etc/default")):
+            (self.machine(machine).root / folder).mkdir()
+
+    def systemctl(self, machine: Machine, verb: str, unit: str) -> None:
+        if unit == "haproxy":
+            machine.start(["haproxy", "-q", "-n", "100", "-f", machine.local("/etc/haproxy/haproxy.cfg")])
+            wait_until("HAProxy listens", lambda: listens("127.0.0.1", 7000))
+        elif verb == "enable":
+            machine.start_backup_unit(unit)
+        else:
+            self.assertEqual(unit, "atoll@" + machine.name)
+            {"stop": machine.kill_node, "start": lambda: machine.start_node(machine.node_words)}[verb]()
+
+    def run_on(self, name: str, command: str, typed: str) -> tuple[int, str, str]:
+        machine, words = self.machine(name), shlex.split(command)
+        if words[0] == "systemctl":
+            self.systemctl(machine, words[1], words[-1])
+        if words[0] in ("systemctl", "chown"):  # The namespace has only one user.
+            return 0, "", ""
+        for variable, value in self.store.variables.items():
+            typed = re.sub(f"(?m)^{variable}=.*", f"{variable}={value}", typed)
+        if words[:2] != ["atoll", "node"]:
+            words = ["bash", "-c", machine.local(re.sub("^python3", sys.executable, command))]
+        done = machine.start(words, machine.local(typed)).finish()
+        if words[:3] == ["atoll", "node", "init"]:  # With systemd, the command waits for its node.
+            wait_until("the first node listens", lambda: listens(address_of(name), 12000))
+        return done.status, done.out, done.err
+
+    def test_an_application_survives_the_loss_of_its_region(self) -> None:
+        operator = Operator(self, self.run_on)
+        try:
+            operator.install_three_regions()
+            if LONG_RUN:
+                operator.add_and_lose_a_region(lambda name: self.machine(name).kill())
+        except AssertionError:
+            print(self.logs())
+            raise
+
+
+class Settings(unittest.TestCase):
+    def test_haproxy_has_the_settings_that_the_page_on_failover_explains(self) -> None:
+        own, explained = (re.findall(r"(?s)```haproxy.*?  bind .*?\n(.*?)```", page)
+                          for page in (steps(6, 6), (PAGES / "failover.md").read_text()))
+        self.assertEqual(own, explained)
+
+
+if __name__ == "__main__":
+    os.environ["PATH"] += ":/usr/sbin"
+    if not all(map(shutil.which, ("haproxy", "redis-cli"))):
+        print("skipped: this test needs HAProxy and redis-cli")
+        sys.exit(SKIPPED)
+    isolate()
+    main()
