@@ -19,6 +19,10 @@ CHANGES = [
      "internals/formats/peer.md", "| 3 Fenced | `promised` epoch; `partition` | a hint"),
     ("wan/core/message.h", "X(32, open, Open)", "X(32, open, Open) X(99, again, Open)",
      "internals/formats/peer.md", "| 99 Open | `partition`; `reads_changes` bool | Asks which updates"),
+    ("region/node/races/grant_log.h", "io(dot, seen, subjects);", "io(seen, dot);",
+     "internals/formats/peer.md", "| 107 Grants | `partition`, `notices` list of [`seen` dots, `dot`] |"),
+    ("region/resp/commands/commands_string.cc", "-3, kWrite | kOneStep | kEachKey,", "-3, kWrite | kOneStep,",
+     "concepts/groups.md", " MOVE MSET MSETEX "),
     ("region/request/operations.def", "(get, 2, read, read,", "(get, 2, read, all_read,",
      "internals/formats/operations.md", "| 2 | `get` | read | all_read |"),
     ("region/core/formats/forms.h", "  floors = 7,", "  // A remark.\n  ceilings = 7,",
@@ -61,6 +65,10 @@ class Generated(unittest.TestCase):
     def test_a_renamed_constant_is_reported(self):
         with self.assertRaisesRegex(Unreadable, "no definition of kJournalRecordsMax"):
             pages_from(Changed([("crdt/encoding/sizes.h", "kJournalRecordsMax", "kRecordsMax")]))
+
+    def test_a_changed_rule_of_atomicity_is_reported(self):
+        with self.assertRaisesRegex(Unreadable, "update atomicity.py"):
+            pages_from(Changed([("region/resp/connection/lone_command.cc", " && !command.has(Command::kPops)", "")]))
 
 
 if __name__ == "__main__":

@@ -12,8 +12,9 @@ INTRODUCTION = """# Commands and options
 
 <!-- tools/manual/references.py generates this page from the programs' help. -->
 
-[The command line](cli.md) explains contexts and exit statuses. A command's `--help` also shows an example, the ranges
-of numbers, and which options the command takes together."""
+[The command line](cli.md) explains contexts. A command's `--help` also shows an example, the ranges of numbers,
+and which options the command takes together."""
+DAEMON_STATUSES = " `atolld` has [other exit codes](../operations/install.md#exit-codes)."
 # An option of so many commands is listed once, above those commands.
 COMMON_TO = 14
 KEY_COMMANDS = "Commands on keys"
@@ -62,14 +63,16 @@ def describe(command: Help, common: list[str], explained: dict[str, str]) -> lis
 
 
 def commands_page(programs: Path) -> str:
-    families = [*read_help(programs, "atoll").subcommands, read_help(programs, "atolld")]
+    atoll = read_help(programs, "atoll")
+    families = [*atoll.subcommands, read_help(programs, "atolld")]
     sections: dict[str, list[Help]] = {}
     for family in families:
         title = KEY_COMMANDS if any("--session" in entry.flags() for entry in family.options()) else family.command
         sections.setdefault(title, []).extend(page for page in family.tree() if not page.usage.endswith(" SUBCOMMAND"))
     uses = Counter(item(entry) for pages in sections.values() for page in pages for entry in page.options())
     general = [text for text, count in uses.items() if count > sum(map(len, sections.values())) / 2]
-    blocks = [INTRODUCTION, "## Options of most commands", "\n".join(general)]
+    statuses = re.findall(r"Exit status: .*?\.", " ".join(atoll.footer.split()))[0]
+    blocks = [INTRODUCTION, statuses + DAEMON_STATUSES, "## Options of most commands", "\n".join(general)]
     explained: dict[str, str] = {}
     for title, pages in sections.items():
         blocks.append("## " + title)

@@ -1,10 +1,13 @@
 """Updates the pages of the internals that list messages, operations, format versions and rules."""
 
 import re
+from collections.abc import Iterator
+from pathlib import Path
 
 from sources import Sources, Struct, Unreadable, enclosed, split
 
 MESSAGE_LISTS = {"Inside a region": "region/core/formats/message.h", "Between regions": "wan/core/message.h"}
+SERVICE_TYPES = "region/services/peer_port.h"
 # These types have the names that the table at the top of peer.md explains.
 WIRE_TYPES = {"Bytes": "bin", "BytesView": "bin", "string": "bin", "bool": "bool", "PartitionId": "partition",
               "NodeNumber": "node", "RegionId": "region", "Epoch": "epoch", "Hlc": "stamp", "DotSet": "dots",
@@ -53,12 +56,17 @@ def field(sources: Sources, struct: Struct, path: str) -> str:
     return f"`{name}`" if name == kind else f"`{name}` {kind}"
 
 
+def own_body(struct: Struct) -> str:
+    """Leaves out the nested structs, which can have a function fields() too."""
+    return re.sub(r"(?ms)^( +)struct \w+ \{$.*?^\1\};", "", struct.body)
+
+
 def fields(sources: Sources, struct: Struct) -> str:
     """Lists the arguments of the calls in fields(). A semicolon precedes each group that may be omitted."""
-    start = re.search(r"void fields\(auto&[^)]*\) \{", struct.body)
+    start = re.search(r"void fields\(auto&[^)]*\) \{", own_body(struct))
     if start is None:
         raise Unreadable(f"found no function fields() in {struct.name} of {struct.path}")
-    body = enclosed(struct.body, start.end() - 1)
+    body = enclosed(start.string, start.end() - 1)
     groups = [split(enclosed(body, call.end() - 1))[1 if call[1] else 0:]
               for call in re.finditer(r"\bio(\.behind)?\(", body)]
     return "; ".join(", ".join(field(sources, struct, name) for name in group) for group in groups)
@@ -77,19 +85,34 @@ def comment_on(sources: Sources, struct: Struct) -> str:
     return " ".join("".join(found[0]).replace("//", "").split()) if found else ""
 
 
+def messages(sources: Sources) -> Iterator[tuple[str, str, str, Struct]]:
+    """Yields the section, the number, the name and the struct of each message.
+
+    The constant kNameType numbers a service's message, whose struct is Name or NameMessage. That struct is declared in
+    a file that uses the constant, or in that file's header."""
+    for title, path in MESSAGE_LISTS.items():
+        for number, name in re.findall(r"X\((\d+), \w+, (\w+)\)", sources.code[path]):
+            yield title, number, name, struct_of(sources, name, path)
+    for constant, name, number in re.findall(r"\b(k(\w+)Type) = (\d+)", sources.code[SERVICE_TYPES]):
+        found = [struct for path, code in sources.code.items() if constant in code and path != SERVICE_TYPES
+                 for spelling in (name + "Message", name) if (struct := sources.struct(spelling, path))
+                 and (struct.path == path or Path(struct.path).stem == Path(path).stem)]
+        if not found:
+            raise Unreadable(f"found no struct {name} or {name}Message beside a use of {constant}")
+        yield "Services", number, name, found[0]
+
+
 def with_messages(sources: Sources, page: str) -> str:
     """Writes the fields of each message. A row keeps its written meaning, and a new row starts with a comment."""
     header = fields(sources, struct_of(sources, "FrameHeader", MESSAGE_LISTS["Inside a region"]))
     page = re.sub(r"(?m)^(The header's fields are: ).*", lambda line: line[1] + header + ".", page)
-    for title, path in MESSAGE_LISTS.items():
-        for number, name in re.findall(r"X\((\d+), \w+, (\w+)\)", sources.code[path]):
-            struct = struct_of(sources, name, path)
-            cell = table_row(fields(sources, struct))
-            page, rows = re.subn(rf"(?m)^(\| {number} \*?){name}(\*? )\|[^|]*\|",
-                                 lambda row: row[1] + name + row[2] + cell, page)
-            if rows == 0:
-                end = page.index("|\n\n", page.index(f"\n## {title}\n")) + 2
-                page = f"{page[:end]}| {number} {name} {cell} {comment_on(sources, struct)} |\n{page[end:]}"
+    for title, number, name, struct in messages(sources):
+        cell = table_row(fields(sources, struct))
+        if row := re.search(rf"(?m)^\| {number} \*?{name}\*? (\|[^|]*\|)", page):
+            page = page[:row.start(1)] + cell + page[row.end(1):]
+        else:
+            end = page.index("|\n\n", page.index(f"\n## {title}\n")) + 2
+            page = f"{page[:end]}| {number} {name} {cell} {comment_on(sources, struct)} |\n{page[end:]}"
     return page
 
 

@@ -4,7 +4,8 @@ docs/openapi.json and tools/alerts.yml. Only the help needs built programs.
 
 The pages of commands, operations and format versions are generated as a whole. Metrics, HTTP paths and alerts are
 entries within written pages. Such an entry keeps its place, and keeps the note that follows its <br>. A new entry is
-put behind the most similar name. formats.py, settings.py and quantities.py describe the other generated parts."""
+put behind the most similar name. atomicity.py, formats.py, settings.py and quantities.py describe the other generated
+parts."""
 
 import argparse
 import json
@@ -17,6 +18,7 @@ from typing import Any
 import yaml  # type: ignore
 
 import formats
+from atomicity import with_atomicity
 from commands_page import commands_page
 from quantities import with_quantities
 from settings import with_settings
@@ -130,7 +132,8 @@ def pages_from(sources: Sources) -> dict[str, str]:
     for path, parser in [("docs/reference/settings.md", "region/io/config/settings.cc"),
                          ("docs/reference/topology.md", "topology/parse.cc")]:
         pages[path] = with_settings(sources, pages[path], parser)
-    for path, update in [("docs/internals/formats/peer.md", formats.with_messages),
+    for path, update in [("docs/concepts/groups.md", with_atomicity),
+                         ("docs/internals/formats/peer.md", formats.with_messages),
                          ("docs/internals/replication.md", formats.with_rules)]:
         pages[path] = update(sources, pages[path])
     pages["docs/internals/formats/operations.md"] = formats.operations_page(sources)
