@@ -243,6 +243,15 @@ class Text(HouseTest):
         for heading in ("twice", "x-2", "no-heading"):
             self.refused(text_test.check, {**page, "docs/a.md": "[b](b.md#{})\n".format(heading)}, "expected a heading")
 
+    def test_only_the_contents_lead_users_to_the_internals(self):
+        internals = {"docs/internals/README.md": "[a](a.md)\n", "docs/internals/a.md": "[b](../b.md)\n",
+                     "docs/b.md": "# b\n"}
+        self.accepted(text_test.check, {**internals, "docs/README.md": "[a](internals/README.md)\n",
+                                        "CONTRIBUTING.md": "[a](docs" + "/internals/a.md)\n"})
+        for page, target in [("docs/README.md", "internals/a.md"), ("docs/b.md", "internals/README.md"),
+                             ("docs/c/d.md", "../internals"), ("README.md", "docs/internals/a.md")]:
+            self.refused(text_test.check, {**internals, page: "[a]({})\n".format(target)}, "none into the internals")
+
     def test_pages_that_code_names(self):
         name = "docs" + "/b.md"  # in two parts, so that this file passes
         comment = "// As {0} says ({0}#b).\n".format(name)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """What every file looks like: no tabs, no blanks at the end of a line, no marks for later, no paths of one machine,
-no link to a page, heading or file that does not exist."""
+no link to a page, heading or file that does not exist, and no link from a user's page into the internals."""
 
 import itertools
 import os
@@ -15,6 +15,11 @@ LINK = re.compile(r"\]\(([^)\s]+)\)")
 HEADING = re.compile(r" {0,3}#{1,6} +(.+?)(?: +#+)?$")
 # A page that code names. After a quotation mark it is data, such as the name of a file that a test writes.
 PAGE = re.compile(r"(?<![\w./'\"-])docs/[\w./-]*\w(?:#[\w-]+)?")
+INTERNALS = "docs/internals/"
+USER_PAGE = re.compile(r"README\.md|SECURITY\.md|docs/(?!internals/).*")
+# The first two links offer the other book as a whole. The last link is only further reading.
+LINKS_TO_INTERNALS = {("README.md", INTERNALS + "README.md"), ("docs/README.md", INTERNALS + "README.md"),
+                      ("docs/operations/caches.md", INTERNALS + "replication/caches.md")}
 
 
 def check_line(line):
@@ -53,6 +58,8 @@ def check_target(root, path, target):
     file = os.path.normpath(os.path.join(os.path.dirname(path), file)) if file else path
     if not os.path.exists(os.path.join(root, file)):
         return "found a link to {}, expected a file that is there".format(target)
+    if USER_PAGE.fullmatch(path) and (file + "/").startswith(INTERNALS) and (path, file) not in LINKS_TO_INTERNALS:
+        return "found a link to {}, expected none into the internals; move the fact to a user's page".format(target)
     if heading and file.endswith(".md") and heading not in anchors(root, file):
         return "found a link to {}, expected a heading of {}".format(target, file)
     return None
