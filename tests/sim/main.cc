@@ -7,6 +7,7 @@
 #include "tests/command_line.h"
 #include "tests/sim/cleanup_runs.h"
 #include "tests/sim/clock_runs.h"
+#include "tests/sim/commit/runs.h"
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/disaster_runs.h"
 #include "tests/sim/failover_runs.h"
@@ -110,6 +111,8 @@ int repeat_failover(const Call& call, Seeds seeds) {
   if (call.failover.starts_with("wait: ")) std::tie(names, run_named) = std::pair(&wait_runs, &run_wait);
   if (call.failover.starts_with("commit: "))
     std::tie(names, run_named) = std::pair(&commit_runs, &run_commit);
+  if (call.failover.starts_with("two phases: "))
+    std::tie(names, run_named) = std::pair(&two_phase_runs, &run_two_phases);
   if (call.failover.starts_with("cleanup: "))
     std::tie(names, run_named) = std::pair(&cleanup_runs, &run_cleanup);
   if (call.failover.starts_with("fences: ")) std::tie(names, run_named) = std::pair(&fence_runs, &run_fences);

@@ -366,6 +366,7 @@ void Coordinator::on_merged() {
     return;
   }
   scheduler_.records().load();
+  scheduler_.records().settle_deferred();
   scheduler_.waits().release_held_back();
   commit_held();
 }

@@ -1,6 +1,7 @@
 #include "region/core/scheduler/commit_records.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -183,6 +184,7 @@ void CommitRecords::note_committed(KeyView key) {
 }
 
 void CommitRecords::tick() {
+  settle_deferred();
   if (term_.now() < next_look_ || (entries_.empty() && term_.partition.reserved_dots.empty())) return;
   next_look_ = term_.now() + kSettledAgainEvery;
   std::vector<Key> due;
@@ -231,8 +233,15 @@ void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant de
   if (action == unlock || !key) return reply(ok());
   const bool may_get_record = action == inquire && !canary("inquiry_ignores_lock") &&
                               waits_.locks().is_locked_by(request.key, transaction_id_in(*key));
-  if (may_get_record || !term_.verdicts.all_held() || is_changing(*key))
+  if (may_get_record || !term_.verdicts.all_held() || is_changing(*key)) {
+    const auto at = entries_.find(*key);
+    if ((action == apply || action == abort) && at != entries_.end() && at->second.claim &&
+        !canary("outcome_awaits_repetition")) {
+      at->second.deferred = action;
+      has_deferred_ = true;
+    }
     return reply({Errc::busy, kRecordIsChanging});
+  }
   // The reply waits for the record's uncommitted updates, among which is any earlier apply.
   const auto answer = [&](bool found) {
     reads_.answer({.op = Op::settle, .key = *key, .r = request.r}, to, deadline, {.found = found});
@@ -248,14 +257,35 @@ void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant de
   if (action != apply)
     return reply(remove(*key, stored->dot, stored->chunks,
                         action == forget ? term_.next_dot() : reserved_dot_of(stored->dot)));
-  if (const Status applied = enter_prepared(*key, *stored, writes_.answer_to(request, to, deadline, {}));
-      !applied)
-    reply(applied);
+  PendingAnswer pending = writes_.answer_to(request, to, deadline, {});
+  if (const Status applied = enter_prepared(*key, *stored, {&pending, 1}); !applied) reply(applied);
+}
+
+void CommitRecords::settle_deferred() {
+  if (!has_deferred_ || !term_.verdicts.all_held() || term_.partition.data().is_half_merged()) return;
+  std::vector<std::pair<Instant, Key>> oldest_first;
+  for (const auto& [key, entry] : entries_)
+    if (entry.deferred) oldest_first.emplace_back(entry.since, key);
+  std::ranges::sort(oldest_first);
+  has_deferred_ = !oldest_first.empty();
+  for (const auto& [since, key] : oldest_first) {
+    const auto at = entries_.find(key);
+    if (at == entries_.end() || is_changing(key) || !may_write()) continue;
+    const std::optional<SettleAction> action = std::exchange(at->second.deferred, std::nullopt);
+    const std::optional<StoredRecord> stored = read_record(term_.node, term_.partition, key);
+    if (term_.is_damaged() || !stored || stored->record.is_decision()) continue;
+    // After a failure, the Settler's next request tries again.
+    if (action == SettleAction::apply)
+      std::ignore = enter_prepared(key, *stored, {});
+    else if (action == SettleAction::abort)
+      std::ignore = remove(key, stored->dot, stored->chunks, reserved_dot_of(stored->dot));
+  }
 }
 
 // The update is unconditional, because its outcome is certain. If it is lost in a failover, the record stays,
 // and the next coordinator enters the same update again.
-Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored, PendingAnswer&& answer) {
+Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored,
+                                     std::span<PendingAnswer> answers) {
   const Bytes& bytes = stored.record.update;
   if (!may_write()) return {Errc::busy, kRecordIsChanging};
   const Result<crdt::Delta> update = term_.partition.decode(bytes);
@@ -269,7 +299,7 @@ Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored, Pe
                             (!at->second.claim->has_met_arrival || canary("prepared_update_stays_fresh"));
   const Epoch epoch = has_seen_all || !term_.epoch.made(update->dot()) ? Epoch() : kLoneEpoch;
   const Update entering{update->key, update->dot(), {term_.next_stamp(), {}, bytes, epoch}, &*update};
-  if (committer_.commit(entering, {&answer, 1}) != Merged::merged) return {Errc::busy, kRecordIsChanging};
+  if (committer_.commit(entering, answers) != Merged::merged) return {Errc::busy, kRecordIsChanging};
   GrantObserver* observer = term_.work.grant_observer;
   if (observer != nullptr && at != entries_.end() && !at->second.grants.empty())
     observer->after_grants(term_.partition, term_.epoch, update->dot(), std::move(at->second.grants));

@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "region/core/commit/write_path.h"
@@ -42,6 +43,10 @@ class CommitRecords {
   // A conditional write of this key has been applied or superseded.
   void note_committed(KeyView key);
   void tick();
+  // Applies or drops the prepared updates whose outcome has arrived during a merge, beginning with the
+  // oldest. The Settler's repeated requests alone would end one record at a time, and might always miss the
+  // same one.
+  void settle_deferred();
 
   // Turns the update of a group's last request into the update that the step has to log. That is the record
   // of the prepared update, or the update together with the decision.
@@ -60,6 +65,7 @@ class CommitRecords {
     // These two are set only in the term that has prepared the update.
     std::optional<uint64_t> syncs = std::nullopt;  // This was Term::syncs at that time.
     std::vector<Grant> grants = {};
+    std::optional<SettleAction> deferred = std::nullopt;  // This is `apply` or `abort`.
   };
   using Entries = std::map<Key, OpenRecord, KeyLess>;
 
@@ -72,7 +78,7 @@ class CommitRecords {
   void erase(KeyView key);
   void report_if_due(KeyView key);
   void fill_lost_reservations();
-  Status enter_prepared(KeyView key, const StoredRecord& stored, PendingAnswer&& answer);
+  Status enter_prepared(KeyView key, const StoredRecord& stored, std::span<PendingAnswer> answers);
   Status remove(KeyView key, const Dot& record_dot, size_t chunks, const Dot& dot);
 
   Term& term_;
@@ -82,6 +88,7 @@ class CommitRecords {
   ReadPath& reads_;
   Entries entries_;
   Instant next_look_{INT64_MIN};
+  bool has_deferred_ = false;  // If this is false, no entry has a deferred action.
 };
 
 }  // namespace atolldb::region

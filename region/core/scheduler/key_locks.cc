@@ -147,7 +147,11 @@ bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {
 
 // A prepared update may be acknowledged, so a read of all keys waits for those that were prepared before it.
 bool KeyLocks::blocks_listing(const Asker& asker) const {
-  return !claims.empty() && has_trait(asker.request.op, op_table::kListsKeys | op_table::kReadsPartition) &&
+  const Request& request = asker.request;
+  if (claims.empty() || !has_trait(request.op, op_table::kListsKeys | op_table::kReadsPartition))
+    return false;
+  const bool is_of_one_key = has_trait(request.op, op_table::kByCursorWithoutKey) && !request.key.empty();
+  return (!is_of_one_key || canary("conflicts_await_other_keys")) &&
          claims.has_prepared_before(asker.ticket) && !canary("scan_misses_prepared");
 }
 

@@ -97,10 +97,12 @@ void KeyScheduler::submit_with_record(Finished& last, CommitStep&& step, std::op
     return waits_.refuse(last.waiter, {Errc::full, writes_.why_no_room()});
   if (const Status added = records_.add_record_to(update, last.waiter, step); !added)
     return waits_.refuse(last.waiter, added.error());
-  // Senders guard nothing if N is 1, but an election can still supersede the record during a ring change.
-  // Without a guard, the record would go to the conflict journal of its hidden key, and stay there for ever.
+  // A sender guards nothing once its topology says N = 1, which may be before this node hears of the change.
+  // If an election supersedes an unguarded record, that record stays in the conflict journal for ever.
+  const bool may_be_superseded =
+      !term_.quorum.followers().empty() || term_.node.rings.moves(term_.partition.id);
   if (Request& request = last.waiter.request;
-      update && !request.id && term_.node.rings.moves(term_.partition.id)) {
+      update && !request.id && may_be_superseded && !canary("record_stays_unguarded")) {
     const uint64_t made_ms = time_for_receipts(term_);
     request.id = make_receipt_id(term_.node.region, term_.node.self, made_ms, term_.work.prng.next());
     request.attempt = 1;

@@ -42,7 +42,8 @@ class TwoPhaseStage : public Stage {
   using Call = std::shared_ptr<HeldCall>;
 
   explicit TwoPhaseStage(uint64_t seed, uint32_t regions = 1, bool folds = false)
-      : Stage(two_phase_options(seed, regions, folds)), redis_(world) {
+      : TwoPhaseStage(two_phase_options(seed, regions, folds)) {}
+  explicit TwoPhaseStage(const WorldOptions& chosen) : Stage(chosen), redis_(world) {
     prepared_at = set(0, prepared, "old");
     for (int number = 0; deciding.empty() || deciding_at == prepared_at; ++number) {
       expect(number < 100, "one node coordinates all partitions");
@@ -51,6 +52,14 @@ class TwoPhaseStage : public Stage {
     }
     client_at = 3 - prepared_at - deciding_at;
     run_ms(1'000);
+  }
+
+  static WorldOptions two_phase_options(uint64_t seed, uint32_t regions, bool folds) {
+    WorldOptions out = Stage::options(seed, regions, 3);
+    out.partitions = 3;
+    out.by_slots = true;
+    if (folds) out.folds = kFastFolds;
+    return out;
   }
 
   void share_commits() { redis_.share_commits(); }
@@ -169,14 +178,6 @@ class TwoPhaseStage : public Stage {
     world.at(world.now() + Duration::millis(500), [this, call] { renew_while_held(call); });
   }
 
-  static WorldOptions two_phase_options(uint64_t seed, uint32_t regions, bool folds) {
-    WorldOptions out = Stage::options(seed, regions, 3);
-    out.partitions = 3;
-    out.by_slots = true;
-    if (folds) out.folds = kFastFolds;
-    return out;
-  }
-
   const Bytes decided_ = Bytes(20'000, 'd');  // The largest update decides.
   RedisClient redis_;
   std::vector<Call> calls_;
@@ -283,6 +284,33 @@ void listing_follows_decision(uint64_t seed) {
   s.lose_applies(transaction);
   s.decide(transaction);
   expect(s.ask(s.client_at, "KEYS prep*").empty(), "a listing misses an acknowledged transaction");
+}
+
+void conflicts_pass_prepared(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction = s.prepare();
+  s.call(s.client_at, {.op = region::Op::conflicts, .key = "{" + s.prepared + "}other"});
+  s.decide(transaction);
+}
+
+// Every update is merged in steps, during which its partition can end no other record.
+void applies_follow_merges(uint64_t seed) {
+  WorldOptions options = TwoPhaseStage::two_phase_options(seed, 1, false);
+  options.clears.merged_at_once_max = 1;
+  options.clears.merged_a_step = 2;
+  TwoPhaseStage s(options);
+  Bytes pushes, lengths;
+  for (int group = 0; group < 36; ++group) {
+    pushes += "RPUSH list" + std::to_string(group) + " a b c\n";
+    lengths += "LLEN list" + std::to_string(group) + "\n";
+  }
+  s.ask(s.client_at, "MULTI\n" + pushes + "EXEC");
+  const Instant committed = s.world.now();
+  expect(s.ask(s.client_at, lengths + "LLEN list0") == "3", "a read misses an acknowledged transaction");
+  const Duration waited = s.world.now() - committed;
+  s.trace("the reads have waited for " + std::to_string(waited.as_millis()) + " ms");
+  expect(waited < Duration::seconds(1), "committed updates keep their keys locked for over a second");
+  s.settle();
 }
 
 // The transaction precedes the SET, whose key it has read. The GET follows that SET in real time.
@@ -427,6 +455,41 @@ void deposed_coordinator_inquires(uint64_t seed) {
   expect(s.holders(s.prepared, kPreparedValue) == 3, "a deposed coordinator has aborted a committed update");
 }
 
+// The client's node guards no writes, because the region is changing to N = 1. Only the coordinator logs the
+// record, and an election supersedes it. Unless `is_change_known`, only the client's node has the new
+// topology.
+void unguarded_record_is_superseded(uint64_t seed, bool is_change_known) {
+  TwoPhaseStage s(seed);
+  const auto transaction =
+      s.start(s.client_at,
+              "MULTI\nSET " + s.prepared + " " + kPreparedValue + "\nSET " + s.deciding + " " +
+                  Bytes(20'000, 'd') + "\nEXEC",
+              [&s](const Request& request) { return s.is_last_of(request, s.prepared); });
+  expect(transaction->held.size() == 1, "the transaction does not come to its record");
+  if (is_change_known) {
+    topology::Topology file = s.world.revision().file;
+    file.regions[0].n = file.regions[0].r = file.regions[0].w = 1;
+    expect(s.world.apply(file, 0), "the file with one replica is refused");
+  } else {
+    s.world.use_old_clients();
+    transaction->held.front().request.by_user = false;
+  }
+  bool is_record_sent = false;
+  s.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
+    const bool has_record = from == s.prepared_at && frame.find(kPreparedValue) != BytesView::npos;
+    is_record_sent = is_record_sent || has_record;
+    return has_record;
+  };
+  s.release(transaction);
+  s.stall(transaction);
+  s.run_ms(20);
+  expect(is_record_sent, "the coordinator has not logged the record");
+  s.world.kill(s.prepared_at, false);
+  s.await_failover(s.prepared);
+  s.run_ms(3'000);
+  s.expect_outcome(false);
+}
+
 const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
       {"two phases: failover", failover_keeps_lock},
@@ -438,6 +501,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: early lock", lock_follows_apply},
       {"two phases: read", read_follows_decision},
       {"two phases: listing", listing_follows_decision},
+      {"two phases: conflicts", conflicts_pass_prepared},
+      {"two phases: merges in steps", applies_follow_merges},
       {"two phases: released group", read_follows_released_group},
       {"two phases: crossed locks", locks_cross},
       {"two phases: full disks", disks_fill_after_decision},
@@ -446,6 +511,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: shared commit", reply_of_shared_commit_is_lost},
       {"two phases: second lock", lock_is_taken_twice},
       {"two phases: TTL", ttl_ends_while_prepared},
+      {"two phases: one replica", [](uint64_t seed) { unguarded_record_is_superseded(seed, true); }},
+      {"two phases: early sender", [](uint64_t seed) { unguarded_record_is_superseded(seed, false); }},
       {"two phases: deposed", deposed_coordinator_inquires}};
   return runs;
 }
