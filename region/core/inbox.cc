@@ -123,8 +123,9 @@ void Inbox::on(const RaisedAll& m) {
   for (const auto& [id, epoch] : m.epochs) on(Raised{id, epoch, m.stamp});
 }
 
+// The sender may still rely on the acknowledgements of a disk that this node has lost.
 void Inbox::on(const Covered& m) {
-  if (node_.own.joining) return;
+  if (node_.own.joining || node_.own.standing != Standing::vote) return;
   for (const SharedWatermark& watermark : m.watermarks)
     for (const PartitionId id : watermark.partitions)
       if (Partition* partition = parts_.partitions.find(id);
@@ -306,7 +307,7 @@ void Inbox::on(const Horizon& m) {
 void Inbox::on(const Revised& m) { parts_.moves.on_revised(from_, m); }
 void Inbox::on(const Configuration& m) {
   parts_.versions.on_configuration(from_, process_, m);
-  parts_.memory.on_gap(from_, m.gap);
+  parts_.memory.on_gaps(from_, m);
 }
 
 void Inbox::on(const Hearing& m) {

@@ -117,10 +117,10 @@ region_core_with_canaries = files(
   'routing/settler.cc',
   'scheduler/commit_records.cc',
   'scheduler/key_scheduler_holds.cc',
+  'coordinator/received_watermarks.cc',
   'coordinator/watermark_rounds.cc',
   'replica/held_partitions.cc',
   'replica/last_changes.cc',
-  'replica/received_watermarks.cc',
 )
 region_core_with_canaries_lib = static_library('region_core_with_canaries', region_core_with_canaries,
   include_directories: root_inc,
@@ -128,6 +128,7 @@ region_core_with_canaries_lib = static_library('region_core_with_canaries', regi
   dependencies: [pch['core'], crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
 region_core_lib = static_library('region_core',
   'cluster/compatibility.cc',
+  'state/lost_history.cc',
   'cluster/configurations.cc',
   'cluster/protection.cc',
   'cluster_reports.cc',

@@ -13,6 +13,7 @@
 #include "region/core/coordinator/coordinators.h"
 #include "region/core/coordinator/disk_watch.h"
 #include "region/core/coordinator/fitness.h"
+#include "region/core/coordinator/received_watermarks.h"
 #include "region/core/coordinator/signs_of_life.h"
 #include "region/core/coordinator/watermark_rounds.h"
 #include "region/core/formats/message.h"
@@ -27,7 +28,6 @@
 #include "region/core/repair/node_disk.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/replica/partition.h"
-#include "region/core/replica/received_watermarks.h"
 #include "region/core/routing/router.h"
 #include "region/core/routing/script_lookups.h"
 #include "region/core/routing/script_runner.h"
@@ -125,7 +125,6 @@ class Node {
   bool has_regained(const Partition& partition) const { return memory_.has_regained(partition); }
   NodeDisk& disk() { return disk_; }
   WatermarkRounds& rounds() { return rounds_; }
-  ReceivedWatermarks& received_watermarks() { return received_watermarks_; }
   Steward& steward() { return steward_; }
   Exchanges& exchanges() { return exchanges_; }
   const HintStore& hints() const { return hints_.store(); }
@@ -174,7 +173,7 @@ class Node {
   HeldPartitions partitions_;
   Coordinators coordinators_;
   WatermarkRounds rounds_{state_, state_.work, partitions_, coordinators_};
-  ReceivedWatermarks received_watermarks_{state_, state_.work, state_.journal, partitions_};
+  ReceivedWatermarks received_watermarks_{state_, state_.work, state_.journal, partitions_, coordinators_};
   CatchUpWatch catch_up_;
   Exchanges exchanges_;
   Hints hints_;

@@ -1,6 +1,7 @@
 #include "region/core/versions.h"
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -29,12 +30,13 @@ void Versions::tell() {
   agree();
   if (std::exchange(told_as_, node_.own.random) != node_.own.random) tell_again();
   const Instant now = node_.now.monotonic;
-  const Configuration own = node_.configuration();
+  std::optional<Configuration> own;
   for (auto& [node, peer] : peers_.all()) {
     const Duration every = is_new(peer, now) ? kTellNewPeerEvery : kTellConfigurationEvery;
     if (!peer.up || now - peer.told_configuration < every) continue;
     peer.told_configuration = now;
-    work_.out.send(node, own);
+    if (!own) own = node_.configuration();
+    work_.out.send(node, *own);
   }
 }
 

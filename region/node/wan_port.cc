@@ -92,7 +92,6 @@ bool WanPort::mark(PartitionId id, crdt::Hlc at_least, bool entered) {
 void WanPort::cover(PartitionId id, RegionId region, crdt::Hlc stamp) {
   region::Partition* partition = node_.wake(id);
   if (partition == nullptr || !partition->remote.cover(region, stamp)) return;
-  node_.received_watermarks().note_covered(id, region);
   if (region::Coordinator* coordinator = node_.wake_coordinator(id)) coordinator->on_covered();
 }
 

@@ -11,7 +11,7 @@ region_tests = {
   'requests on their way': ['forward_window', 'forwarding', 'hot_keys', 'known_coordinators', 'parked_requests', 'unsure_writes'],
   'progress and takeovers in one thread': ['acceptor', 'coordinators', 'disk_watch', 'epochs', 'few_up', 'file_vote', 'fitness', 'half_broken', 'key_unsettled', 'leaving', 'node_streams', 'pending_answers', 'progress', 'progress_order', 'progress_reports', 'reach', 'quorum', 'receipts', 'settling', 'signs_of_life', 'streams_gather', 'streams_room', 'takeover', 'unsettled_watch'],
   'disks that are not the latest': ['disks', 'full_disk', 'outbox_index', 'placement', 'regain', 'scrub', 'update_ages'],
-  'sessions between regions in one thread': ['sessions', 'sessions_gone', 'session_waits', 'making_markers', 'markers'],
+  'sessions between regions in one thread': ['sessions', 'sessions_gone', 'session_waits', 'lost_history', 'making_markers', 'markers'],
   'regions that are gone in one thread': ['horizons', 'silent_regions'],
   'slow links and large records in one thread': ['slow_links', 'large_records'],
   'increments without a name, and order, in one thread': ['increments', 'order', 'order_faults', 'order_room', 'request_ids'],

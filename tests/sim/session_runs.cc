@@ -16,7 +16,7 @@ namespace {
 class SessionStage : public Stage {
  public:
   using Op = region::Op;
-  static constexpr std::array<uint32_t, 3> kHome{0, 1, 2}, kAway{3, 4, 5};
+  static constexpr std::array<uint32_t, 3> kHome{0, 1, 2}, kAway{3, 4, 5}, kThird{6, 7, 8};
 
   static WorldOptions layout(uint64_t seed, uint32_t regions = 2, uint32_t partitions = 1) {
     WorldOptions out = options(seed, regions, 3);
@@ -51,8 +51,9 @@ class SessionStage : public Stage {
       if (response != nullptr) *answer = *response;
     });
     world.run_until([&] { return answer->has_value(); }, Duration::seconds(15), Duration::millis(1));
-    expect(answer->has_value() && ((*answer)->outcome == region::Outcome::done || (*answer)->behind),
-           "a session's read has failed");
+    expect(answer->has_value(), "a session's read gets no reply");
+    expect((*answer)->outcome == region::Outcome::done || (*answer)->behind,
+           "a session's read has failed: " + (*answer)->message);
     return (*answer)->outcome == region::Outcome::done;
   }
   // Requires: the second region lacks the key's last update.
@@ -77,8 +78,43 @@ class SessionStage : public Stage {
   }
   void reboot(const std::array<uint32_t, 3>& machines) {
     power_off(machines);
-    for (const uint32_t machine : machines) world.start(machine);
+    power_on(machines);
     expect(wait([this] { return world.serving(); }), "a restarted region does not serve");
+  }
+  void power_on(const std::array<uint32_t, 3>& machines) {
+    for (const uint32_t machine : machines) world.start(machine);
+  }
+  // Returns the timestamp of a session's write, whose watermark has had the time to spread.
+  uint64_t write(const Bytes& key, BytesView value) {
+    const uint64_t stamp = begin_session(0, Op::set, key, value).seen;
+    world.run_for(Duration::seconds(3));
+    return stamp;
+  }
+  void destroy_home() {
+    power_off(kHome);
+    for (const uint32_t machine : kHome) world.wipe(machine);
+  }
+  void rebuild_home() {
+    power_on(kHome);
+    expect(wait([this] {
+             return std::ranges::all_of(kHome, [this](uint32_t one) { return world.has_vote(one); });
+           }),
+           "the region does not return");
+    warm_up();
+  }
+  // The home region loses all its disks, while the link delivers watermarks but no updates. Returns the
+  // timestamp of a lost write of the key.
+  uint64_t lose_write(const Bytes& key) {
+    world.network().loses = [](uint32_t from, uint32_t to, BytesView frame) {
+      return from < 3 && to >= 3 && testing::has(frame, wan::MessageType::batch);
+    };
+    const uint64_t lost = begin_session(0, Op::set, key, "lost").seen;
+    world.run_for(Duration::millis(2'200));
+    destroy_home();
+    world.network().loses = {};
+    rebuild_home();
+    expect(holders(key, "lost") == 0, "the write has survived");
+    return lost;
   }
   uint32_t coordinator(uint32_t machine) {
     return world.machine(call(machine, ReplicaStage::request(Op::route, "key")).coordinator);
@@ -177,28 +213,116 @@ void sessions_outlast_failover(uint64_t seed) {
   }
 }
 
-// The link delivers watermarks, but no updates, until the home region loses all its disks. The idle
-// partitions have even reached those watermarks.
+// The idle partitions have reached the watermarks that follow the lost write.
 void sessions_notice_lost_disks(uint64_t seed) {
   SessionStage s(SessionStage::layout(seed, 2, 4));
-  const uint64_t delivered = s.begin_session(0, region::Op::set, "key", "old").seen;
-  s.world.run_for(Duration::seconds(3));
-  s.world.network().loses = [](uint32_t from, uint32_t to, BytesView frame) {
-    return from < 3 && to >= 3 && testing::has(frame, wan::MessageType::batch);
-  };
-  const uint64_t lost = s.begin_session(0, region::Op::set, "key", "new").seen;
-  s.world.run_for(Duration::millis(2'200));
-  s.power_off(SessionStage::kHome);
-  s.world.network().loses = {};
-  for (const uint32_t machine : SessionStage::kHome) s.world.wipe(machine);
-  for (const uint32_t machine : SessionStage::kHome) s.world.start(machine);
-  expect(s.wait([&] { return s.world.serving() && s.holders("key", "old") == 6; }),
-         "the region does not return with the older value");
-  s.warm_up();
+  const uint64_t delivered = s.write("key", "old"), lost = s.lose_write("key");
   for (const uint32_t machine : {0U, 3U}) {
     expect(!s.serves(machine, "key", lost), "a session does not read its write");
     expect(s.serves(machine, "key", delivered), "a session is refused whose write has survived");
   }
+}
+
+void sessions_notice_second_loss(uint64_t seed) {
+  SessionStage s(SessionStage::layout(seed, 2, 4));
+  const uint64_t before = s.write("first", "old"), first_lost = s.lose_write("first");
+  const uint64_t between = s.write("second", "old"), second_lost = s.lose_write("second");
+  const uint64_t after = s.write("third", "new");
+  for (const uint32_t machine : {0U, 3U}) {
+    expect(!s.serves(machine, "first", first_lost), "a second loss hides the first loss from a session");
+    expect(!s.serves(machine, "second", second_lost), "a session does not read its write");
+    for (const uint64_t stamp : {before, between, after})
+      expect(s.serves(machine, "first", stamp), "a session is refused whose write has survived");
+  }
+}
+
+// The home region is down again, so it cannot report its gap. The other region recovers the gap first from
+// its logs, and then from its checkpoints.
+void gap_outlasts_restart(uint64_t seed) {
+  WorldOptions options = SessionStage::layout(seed, 2, 4);
+  options.disk.memtable_bytes = 64U << 10;
+  SessionStage s(options);
+  s.write("key", "old");
+  const uint64_t lost = s.lose_write("key"), later = s.write("other", "new");
+  s.power_off(SessionStage::kHome);
+  for (int restart = 0; restart < 2; ++restart) {
+    s.reboot(SessionStage::kAway);
+    expect(!s.serves(3, "key", lost), "a restart hides a loss from a session");
+    expect(s.serves(3, "other", later), "a restart makes a region refuse a session");
+    for (int i = 0; i < 100; ++i) s.set(3, std::to_string(i), Bytes(4'000, 'v'));
+  }
+}
+
+// Only the second region has the write. It answers the new disks' first questions, and then fails, so the
+// home region recovers from the third region.
+void sessions_notice_missing_source(uint64_t seed) {
+  SessionStage s(SessionStage::layout(seed, 3, 4));
+  const uint64_t delivered = s.write("key", "old");
+  s.power_off(SessionStage::kThird);
+  const uint64_t missing = s.write("key", "new");
+  s.destroy_home();
+  s.world.network().loses = [](uint32_t, uint32_t to, BytesView frame) {
+    return to / 3 == 1 && testing::has(frame, region::MessageType::pull);
+  };
+  s.power_on(SessionStage::kThird);
+  s.world.run_for(Duration::seconds(2));
+  s.power_on(SessionStage::kHome);
+  s.world.run_for(Duration::seconds(4));
+  s.power_off(SessionStage::kAway);
+  expect(s.wait([&] { return s.world.serving(); }), "the region does not recover from the third region");
+  s.warm_up();
+  for (const uint32_t machine : {0U, 6U}) {
+    expect(s.call(machine, ReplicaStage::request(region::Op::get, "key")).value == "old",
+           "the write has spread");
+    expect(!s.serves(machine, "key", missing), "a session does not read its write");
+    expect(s.serves(machine, "key", delivered), "a session is refused whose write has survived");
+  }
+}
+
+// One replica of the second region misses a write. The other two replicas lose their disks while the home
+// region is down, and recover from that replica and from the third region, which lacks the write, too.
+void watermark_needs_its_data(uint64_t seed) {
+  SessionStage s(SessionStage::layout(seed, 3));
+  const uint64_t delivered = s.write("key", "old");
+  const uint32_t first = s.coordinator(3), lagging = 3 + (first + 1) % 3;
+  s.power_off(SessionStage::kThird);
+  s.world.network().loses = [lagging](uint32_t, uint32_t to, BytesView frame) {
+    return to == lagging && frame.find("precious") != BytesView::npos;
+  };
+  const uint64_t lost = s.write("key", "precious");
+  expect(s.serves(first, "key", lost), "a lagging replica makes its region refuse a session");
+  s.power_off(SessionStage::kHome);
+  s.power_off(SessionStage::kAway);
+  s.world.network().loses = {};
+  for (const uint32_t machine : SessionStage::kAway)
+    if (machine != lagging) s.world.wipe(machine);
+  s.power_on(SessionStage::kThird);
+  s.power_on(SessionStage::kAway);
+  expect(s.wait([&] { return s.world.serving(); }), "the region does not recover");
+  expect(!s.serves(3, "key", lost), "a session does not read its write");
+  expect(s.serves(3, "key", delivered), "a session is refused whose write has survived");
+  s.power_on(SessionStage::kHome);
+  expect(s.wait([&] { return s.serves(3, "key", lost); }), "a session is refused after its region's return");
+  expect(s.call(3, ReplicaStage::request(region::Op::get, "key")).value == "precious",
+         "the write stays lost");
+}
+
+// The second region's followers never have all that their coordinator has, because that region keeps writing.
+void busy_followers_get_watermarks(uint64_t seed) {
+  WorldOptions options = SessionStage::layout(seed);
+  options.sync_time = Duration::millis(20);
+  SessionStage s(options);
+  const uint32_t first = s.coordinator(3);
+  const uint64_t stamp = s.begin_session(0, region::Op::set, "key", "new").seen;
+  s.world.use_old_clients();  // A guarded write would enter the version vector only with its commit.
+  for (int i = 0; i < 400; ++i) {
+    s.world.request(first, ReplicaStage::request(region::Op::set, std::to_string(i)),
+                    [](const region::Response*) {});
+    s.world.run_for(Duration::millis(5));
+  }
+  s.power_off(SessionStage::kHome);
+  s.world.kill(first, false);
+  expect(s.serves(3 + (first + 1) % 3, "key", stamp), "a failover makes a busy region refuse a session");
 }
 
 // One node issues a token every 10 ms, until its region fails.

@@ -172,7 +172,10 @@ void Coordinator::resume_sessions() {
 
 void Coordinator::on_covered() {
   // With the feature, ReceivedWatermarks tells the followers of all partitions at once.
-  if (!term_.node.compatibility.allows(Feature::node_watermarks)) progress_.note_covered();
+  if (term_.node.compatibility.allows(Feature::node_watermarks))
+    term_.work.sessions.note_untold(term_.partition.id);
+  else
+    progress_.note_covered();
   resume_sessions();
 }
 

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 
+#include "crdt/base/ids.h"
 #include "crdt/causality/hlc.h"
 
 namespace atolldb::region {
@@ -18,6 +19,12 @@ struct HistoryGap {
   static constexpr HistoryGap undecided() { return {{UINT64_MAX}, {UINT64_MAX}}; }
   bool contains(crdt::Hlc stamp) const { return after < stamp && stamp < before; }
   friend bool operator==(const HistoryGap&, const HistoryGap&) = default;
+};
+
+struct RegionGap {
+  RegionId region{};
+  HistoryGap gap;
+  void fields(auto& io) { io(region, gap.after, gap.before); }
 };
 
 }  // namespace atolldb::region

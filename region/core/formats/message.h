@@ -314,17 +314,13 @@ struct Position {
   bool vouches = false;   // The sender knows that its own disk is current (OwnStart::vouches, rule 39).
   // This identifies the process that had `known_start`, or is 0.
   uint32_t known_random = 0;
-  // These are the watermarks of the asker's region that the sender's partitions have reached. Only an asker
-  // with an empty disk gets them, from format 17 on, and only if `marked` is set.
-  std::vector<std::pair<PartitionId, crdt::Hlc>> covered = {};
   void fields(auto& io) {
     io(start, random, known_start, known_position.value, highest_start, running);
-    const bool with_random = known_random != 0 || !covered.empty(), with_vouches = vouches || with_random;
+    const bool with_vouches = vouches || known_random != 0;
     io.behind(marked != crdt::Hlc{} || has_data || with_vouches, marked);
     io.behind(has_data || with_vouches, has_data);
     io.behind(with_vouches, vouches);
-    io.behind(with_random, known_random);
-    io.behind(!covered.empty(), covered);
+    io.behind(known_random != 0, known_random);
   }
 };
 struct Witnessed {                    // Tells a running node what the sender has heard from it (rule 102).
@@ -591,14 +587,16 @@ struct Configuration {
   uint32_t common = 0;  // the format that all nodes read, as far as the sender knows
   HistoryGap gap;       // the period whose updates the sender's region may have lost with its disks
   DeclaredProtection protection = {};
+  std::vector<RegionGap> known_gaps = {};  // These are the gaps of all regions, from format 17 on.
   void fields(auto& io) {
     io(file, version, placement);
     io.behind(forms > 0, forms, common);
     DeclaredProtection& p = protection;
-    const bool has_gap = forms > 0 && gap != HistoryGap{};
+    const bool has_gap = forms > 0 && (gap != HistoryGap{} || !known_gaps.empty());
     io.behind(has_gap || (forms > 0 && p.is_said()), p.has, p.missing, p.open, p.memory.required,
               p.memory.waived);
     io.behind(has_gap, gap.after, gap.before);
+    io.behind(has_gap && !known_gaps.empty(), known_gaps);
   }
 };
 

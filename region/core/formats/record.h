@@ -43,7 +43,8 @@ namespace atolldb::region {
   X(19, EventFlagsRecord)      \
   X(20, ClockRecord)           \
   X(21, StampsRecord)          \
-  X(22, CoveredRecord)
+  X(22, CoveredRecord)         \
+  X(23, GapsRecord)
 
 struct StartRecord {  // A process began. This is the first record of that process.
   uint32_t start = 0, random = 0;
@@ -183,6 +184,10 @@ struct CoveredRecord {  // This region has reached these watermarks of other reg
   std::vector<SharedWatermark> watermarks;
   void fields(auto& io) { io(watermarks); }
 };
+struct GapsRecord {  // These are all history gaps that the node knows (rule 18).
+  std::vector<RegionGap> gaps;
+  void fields(auto& io) { io(gaps); }
+};
 struct ResetRecord {  // A row was damaged, so the partition begins again with an empty version vector.
   PartitionId partition{};
   void fields(auto& io) { io(partition); }
@@ -212,7 +217,7 @@ using Record =
     std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord, StandingRecord,
                  PullBeginRecord, PullChunkRecord, PullAbandonRecord, PullAppliedRecord, RegainedRecord,
                  ResetRecord, VerdictRecord, StampRecord, DifferenceBeginRecord, HintRecord, WeakRecord,
-                 EventFlagsRecord, ClockRecord, StampsRecord, CoveredRecord>;
+                 EventFlagsRecord, ClockRecord, StampsRecord, CoveredRecord, GapsRecord>;
 
 template <typename R>
 Bytes to_bytes(const R& record) {

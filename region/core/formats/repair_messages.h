@@ -88,16 +88,21 @@ struct Chunk {
   // These Merkle leaves are equal at both nodes, so a sync that sends only differences leaves them out.
   BytesView equal = {};
   uint64_t serial = 0;  // A streamed sync numbers its chunks from 1, in the order in which they are read.
+  // For a recovering node of another region, `clock` covers this watermark of that region (rule 18).
+  crdt::Hlc covered = {};
   void fields(auto& io) {
     io(partition, id, scan, clock, cursor, units, next, last, vote, promised, committed, lost_epoch,
        ids_forgotten_ms, request_ids, entries);
-    const bool with_equal = serial > 0 || !equal.empty(), with_journalled = with_equal || !journalled.empty(),
+    const bool with_serial = serial > 0 || covered != crdt::Hlc{};
+    const bool with_equal = with_serial || !equal.empty(),
+               with_journalled = with_equal || !journalled.empty(),
                with_stamp = with_journalled || stamp != crdt::Hlc{};
     io.behind(with_stamp || entered.number != 0, entered);
     io.behind(with_stamp, stamp);
     io.behind(with_journalled, journalled);
     io.behind(with_equal, equal);
-    io.behind(serial > 0, serial);
+    io.behind(with_serial, serial);
+    io.behind(covered != crdt::Hlc{}, covered);
   }
 };
 // Carries bytes of an encoded Chunk to another region (rule 94). An empty part only asks for a ChunkAck.
@@ -131,7 +136,11 @@ struct FetchState {
   // Once the asker has the updates of `clock`, it needs no sync of its own with the nodes in `sources`.
   crdt::DotSet clock = {};
   std::vector<NodeNumber> sources = {};
-  void fields(auto& io) { io(partition, process, is_fetching, progress, clock, sources); }
+  crdt::Hlc covered = {};  // This is the highest Chunk::covered of the sources.
+  void fields(auto& io) {
+    io(partition, process, is_fetching, progress, clock, sources);
+    io.behind(covered != crdt::Hlc{}, covered);
+  }
 };
 struct PullGone {  // The sender does not know the scan, or no longer does, so the puller must begin again.
   PartitionId partition{};

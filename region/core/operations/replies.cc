@@ -21,7 +21,7 @@ void Replies::send_uncommitted(const Request& request, const ReplyTo& to, Respon
 void Replies::note_session(Response& response, crdt::Hlc stamp) const {
   // A partition that was fetched from another region may have a timestamp from before this region's current
   // disks. A session with such a timestamp would count as having seen lost writes (rule 18).
-  if (node_.own.gap.contains(stamp)) stamp = node_.own.gap.before;
+  if (node_.predates_disks({node_.region, stamp.value})) stamp = node_.own.gap.before;
   response.seen = stamp.value;
   if (!node_.has_other_regions()) return;
   work_.effects.for_streams().sessions = true;

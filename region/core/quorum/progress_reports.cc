@@ -118,8 +118,12 @@ void ProgressReports::tick() {
                       .whole = whole,
                       .number = ++follower.progress_number,
                       .applied = news_in(partition.commits.applied_by_quorum())};
-    if (covered || whole)
-      progress.covered.assign(partition.remote.covered().begin(), partition.remote.covered().end());
+    if (!term_.node.compatibility.allows(Feature::node_watermarks)) {
+      if (covered || whole)
+        progress.covered.assign(partition.remote.covered().begin(), partition.remote.covered().end());
+    } else if (whole && !partition.remote.covered().empty()) {
+      term_.work.sessions.note_untold(partition.id);
+    }
     term_.work.out.send(follower.node, progress);
   }
 }

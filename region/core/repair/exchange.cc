@@ -265,6 +265,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   note_received(chunk.partition, MovePace::Step::fetch, bytes.size());
   if (partition.staging.complete()) {
     running.vote = chunk.vote;
+    running.covered = chunk.covered;
     running.promised = chunk.promised;
     applying_.insert(chunk.partition);
     return apply_some(chunk.partition);

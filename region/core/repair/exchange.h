@@ -74,8 +74,9 @@ class Exchanges {
   struct Pulled {
     PartitionId partition{};
     NodeNumber from{};
-    bool vote = false;  // The sender was a voting member when its scan began.
-    bool lost = false;  // The pull was part of a recovery from an empty or outdated disk.
+    bool vote = false;       // The sender was a voting member when its scan began.
+    bool lost = false;       // The pull was part of a recovery from an empty or outdated disk.
+    crdt::Hlc covered = {};  // See Chunk::covered.
   };
   using PartMerged = std::function<void(PartitionId)>;
   using NoteForgot = std::function<bool(NodeNumber, uint32_t)>;  // Memory::note_forgot()
@@ -169,7 +170,8 @@ class Exchanges {
     crdt::DotSet lacks;  // the missing updates, if they are known (see want())
     Bytes cursor;
     Instant asked;
-    bool vote = false;  // The last chunk sets `vote` and `promised`, which describe the sender.
+    bool vote = false;  // The last chunk sets `vote`, `covered` and `promised`, which describe the sender.
+    crdt::Hlc covered;
     Epoch promised;
   };
   struct Serving {
@@ -179,6 +181,7 @@ class Exchanges {
     crdt::DotSet clock;
     Bytes equal;  // the Merkle leaves that are equal at both nodes, and are not sent
     bool vote = false;
+    crdt::Hlc covered;
     uint64_t entered = 0;  // the number of the first delta that was logged after the scan began
     bool done = false;
     Instant used;

@@ -82,7 +82,7 @@ void Exchanges::finish(Partition& partition, storage::Batch&& batch) {
     return one.first == partition.id && one.second.until <= node_.now.monotonic;
   });
   partition.recount();
-  done_({partition.id, running.from, running.vote, running.lost});
+  done_({partition.id, running.from, running.vote, running.lost, running.covered});
   start_next();
 }
 

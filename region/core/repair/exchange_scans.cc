@@ -271,6 +271,8 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   serving.far = !is_near(from);
   serving.outside = is_outside(partition, from);
   serving.lost = pull.lost_start != 0;
+  if (serving.lost && serving.far && node_.compatibility.allows(Feature::node_watermarks))
+    serving.covered = partition.remote.covered_of(node_.region_of(from));
   serving.epoch = partition.highest();
   return scans_.emplace((uint64_t{raw(partition.id)} << 40) + scan.number, std::move(serving)).first;
 }
@@ -358,6 +360,7 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   out.clock = serving.clock;
   out.equal = serving.equal;
   out.vote = serving.vote;
+  out.covered = serving.covered;
   if (out.cursor.empty() || is(kIds, out.cursor)) {
     fill_ids(partition, local, out, held);
   } else if (is(kRows, out.cursor)) {

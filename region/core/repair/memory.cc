@@ -77,10 +77,6 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   answer.vouches = own_.vouches;
   if (!peer.local) {
     answer.marked = highest_marker(peer.region);
-    if (hello.disk_start == 0 && answer.marked != crdt::Hlc{} &&
-        node_.compatibility.allows(Feature::node_watermarks))
-      for (const Partition* partition : partitions_())
-        answer.covered.emplace_back(partition->id, partition->remote.covered_of(peer.region));
     answer.has_data =
         std::ranges::any_of(partitions_(), [](Partition* one) { return !one->data().clock().empty(); });
   }
@@ -137,22 +133,6 @@ crdt::Hlc Memory::highest_marker(RegionId region) const {
   return highest;
 }
 
-// Returns the timestamp up to which other regions have all that this region has shown. A token stands for all
-// partitions, so the partition that lags most decides. Before format 17, other regions report only the
-// highest watermark that they have heard, which may be ahead of the updates that they have.
-crdt::Hlc Memory::delivered_until() const {
-  if (covered_.empty() || canary("gap_begins_at_heard_watermark")) return marked_;
-  return std::ranges::min(covered_);
-}
-
-// Returns whether a further answer of another region could shorten the history gap that this node would log.
-bool Memory::awaits_word_of_watermarks() const {
-  return own_.gap == HistoryGap::undecided() && !covered_.empty() &&
-         std::ranges::any_of(peers_.all(), [this](const auto& one) {
-           return !one.second.local && !agreed_.contains(one.first);
-         });
-}
-
 void Memory::on_position(NodeNumber from, const Position& position) {
   // Other regions treat all timestamps below this region's watermark as covered. New timestamps must be
   // higher, even if this region has lost its disks and its wall clock is behind.
@@ -187,9 +167,6 @@ void Memory::on_position(NodeNumber from, const Position& position) {
   const uint32_t beyond = disk_start_ == 0 && position.highest_start > 0 ? kStartsUnheard : 1;
   own_.start = std::max(own_.start, position.highest_start + beyond);
   agreed_.insert(from);
-  if (!position.covered.empty()) covered_.resize(node_.topology.placement.partitions);
-  for (const auto& [id, stamp] : position.covered)
-    if (raw(id) < covered_.size()) covered_[raw(id)] = std::max(covered_[raw(id)], stamp);
   const Peer& peer = *peers_.find(from);
   regions_.insert(peer.region);
   // A peer too old to read folded version vectors (rule 38) proves that no incarnation has been folded.
@@ -200,13 +177,31 @@ void Memory::on_position(NodeNumber from, const Position& position) {
   try_join();
 }
 
-void Memory::on_gap(NodeNumber from, const HistoryGap& gap) {
+void Memory::on_gaps(NodeNumber from, const Configuration& told) {
+  if (node_.configurations.disagrees(from)) return;
+  for (const RegionGap& known : told.known_gaps)
+    if (raw(known.region) < node_.topology.regions.size() && !canary("gaps_not_passed_on"))
+      work_.lost_history.add(known);
   const Peer& peer = *peers_.find(from);
-  if (gap == HistoryGap::undecided() || node_.configurations.disagrees(from)) return;
+  const HistoryGap& gap = told.gap;
+  if (gap == HistoryGap::undecided()) return;
   if (!peer.local)
-    work_.sessions.note_gap(peer.region, gap);
+    work_.lost_history.note_present(peer.region, gap);
   else if (std::pair(gap.before, gap.after) < std::pair(own_.gap.before, own_.gap.after))
     set_gap(gap);
+}
+
+// The watermarks that other regions have heard may be ahead of their data, so widen_gap() checks the gap's
+// beginning after the recovery. A node that fetches nothing gets nothing back.
+void Memory::begin_gap() {
+  set_gap({lost_ ? marked_ : crdt::Hlc{}, lowest_next_stamp()});
+  if (node_.has_other_regions()) work_.lost_history.add({node_.region, own_.gap});
+}
+
+void Memory::log_gaps(storage::Batch& batch) {
+  if (node_.compatibility.allows(Feature::node_watermarks) && work_.lost_history.take_unlogged() &&
+      !canary("gaps_not_logged"))
+    batch.records.push_back(to_bytes(GapsRecord{work_.lost_history.all()}));
 }
 
 void Memory::set_gap(const HistoryGap& gap) {
@@ -348,7 +343,7 @@ void Memory::try_join() {
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
   // The clocks of other regions may yet show that the clocks of this region are wrong (rule 67).
   if (awaits_time() || age < peers_.time().join_delay) return;
-  if ((awaits_word_of_history() || awaits_word_of_watermarks()) && age < kRegionsWithin) return;
+  if (awaits_word_of_history() && age < kRegionsWithin) return;
   if (may_be_of_new_region()) {
     if (awaits_word_of_data() && age < kFarAnswersWithin) return;
     lost_ = is_of_new_region_ = others_have_data_ || node_.step == topology::RegionStep::arriving;
@@ -370,7 +365,7 @@ void Memory::join(storage::Batch&& batch) {
   joined_ = true;
   const Standing standing = lost_ ? Standing::lost : Standing::vote;
   const EarlierDisk earlier = own_.earlier_disk_may_return ? EarlierDisk::may_return : EarlierDisk::unsaid;
-  if (own_.gap == HistoryGap::undecided()) set_gap({delivered_until(), lowest_next_stamp()});
+  if (own_.gap == HistoryGap::undecided()) begin_gap();
   own_.logged.gap = own_.gap;
   batch.records.insert(batch.records.begin(),
                        to_bytes(StandingRecord{static_cast<uint8_t>(standing), 0, earlier, true, own_.gap,
@@ -457,6 +452,7 @@ void Memory::witness(bool second, bool far_due) {
   if (std::exchange(own_.logged.gap, own_.gap) != own_.gap)
     batch.records.push_back(to_bytes(
         StandingRecord{static_cast<uint8_t>(own_.logged.standing), 0, EarlierDisk::unsaid, true, own_.gap}));
+  log_gaps(batch);
   if (!batch.empty()) journal_.commit_hearsay(std::move(batch));
 }
 

@@ -49,7 +49,7 @@ class Memory {
   void on_hello(NodeNumber from, const Hello& hello);
   void on_position(NodeNumber from, const Position& position);
   // A region's history begins with its oldest disk, so nodes take over the earliest gap of their region.
-  void on_gap(NodeNumber from, const HistoryGap& gap);
+  void on_gaps(NodeNumber from, const Configuration& told);
   // A complete exchange that regains memory has ended.
   void on_exchanged(const Partition& partition, const Exchanges::Pulled& pulled);
   void on_ask_fetch(NodeNumber from, const AskFetch& ask, const Partition& partition);
@@ -129,7 +129,6 @@ class Memory {
   bool are_local_peers_dead() const;
   bool awaits_word_of_data() const;
   bool awaits_word_of_history() const;
-  bool awaits_word_of_watermarks() const;
   std::vector<NodeNumber> missing_at_first_start() const;
   void tell_if_waiting();
   uint32_t highest_start_in_clocks(NodeNumber node) const;
@@ -141,6 +140,9 @@ class Memory {
   bool share_fetch(const Partition& partition);
   crdt::Hlc lowest_next_stamp() const;
   void set_gap(const HistoryGap& gap);
+  void begin_gap();
+  void widen_gap();
+  void log_gaps(storage::Batch& batch);
   static uint32_t needed(const RingMembers& ring, NodeNumber self);
   bool has_enough(const Partition& partition, const std::set<NodeNumber>& given_back) const;
   bool regained(const Partition& partition) const;
@@ -148,7 +150,6 @@ class Memory {
   std::set<NodeNumber> voting_replicas(const Partition& partition) const;
   bool hold_all_committed(const Partition& partition, const std::set<NodeNumber>& voters) const;
   crdt::Hlc highest_marker(RegionId region) const;
-  crdt::Hlc delivered_until() const;
   bool is_alone(const Partition& partition) const;  // no other replica counts, as far as this disk knows
   std::vector<NodeNumber> witnesses(const Partition& partition) const;
   std::vector<NodeNumber> far_witnesses(const Partition& partition) const;
@@ -176,11 +177,10 @@ class Memory {
   bool is_outdated_ = false;  // A peer knows more of this node than its disk does.
   bool is_vouched_for_ = false, is_loss_accepted_ = false;
   uint32_t jumped_to_ = 0;
-  crdt::Hlc marked_;                // the highest watermark of this region that another region has reported
-  std::vector<crdt::Hlc> covered_;  // by partition, the highest watermark that another region has reached
-  bool others_have_data_ = false;   // another region has said so
-  bool is_of_new_region_ = false;   // it has lost nothing, but fetches the data in the same way (rule 27)
-  bool joined_ = false;             // the start has been logged
+  crdt::Hlc marked_;               // the highest watermark of this region that another region has reported
+  bool others_have_data_ = false;  // another region has said so
+  bool is_of_new_region_ = false;  // it has lost nothing, but fetches the data in the same way (rule 27)
+  bool joined_ = false;            // the start has been logged
   bool regaining_done_ = false;
   Instant began_, looked_, asked_{INT64_MIN / 2};
   std::optional<Instant> twin_since_;  // another process of this node is running
@@ -190,6 +190,7 @@ class Memory {
   std::set<RegionId> regions_;  // that have answered
   struct Done {
     std::set<NodeNumber> with_vote, any;
+    crdt::Hlc covered;  // Other regions have given back all that this region had shown up to here.
   };
   std::map<PartitionId, Done> exchanged_;
   bool told_too_few_ = false, told_waiting_ = false;

@@ -156,6 +156,7 @@ bool Memory::share_fetch(const Partition& partition) {
   Done& done = exchanged_[partition.id];
   done.any.insert(outcome.sources.begin(), outcome.sources.end());
   done.with_vote.insert(outcome.sources.begin(), outcome.sources.end());
+  done.covered = std::max(done.covered, outcome.covered);
   return !outcome.must_fetch;
 }
 
@@ -169,6 +170,23 @@ void Memory::on_exchanged(const Partition& partition, const Exchanges::Pulled& p
   Done& done = exchanged_[pulled.partition];
   done.any.insert(pulled.from);
   if (pulled.vote) done.with_vote.insert(pulled.from);
+  done.covered = std::max(done.covered, pulled.covered);
+}
+
+// Lets the history gap (rule 18) begin where the data ends that other regions have given back. A token stands
+// for all partitions, so the partition that lags most decides. Before format 17, syncs name no watermarks.
+void Memory::widen_gap() {
+  if (!node_.has_other_regions() || !node_.compatibility.allows(Feature::node_watermarks) ||
+      canary("gap_begins_at_heard_watermark"))
+    return;
+  HistoryGap gap{own_.gap.before, own_.gap.before};
+  for (const Partition* partition : partitions_()) {
+    const Done& done = exchanged_[partition->id];
+    const bool is_from_replicas = !is_alone(*partition) && (has_enough(*partition, done.with_vote) ||
+                                                            hold_all_committed(*partition, done.with_vote));
+    if (!is_from_replicas) gap.after = std::min(gap.after, done.covered);
+  }
+  if (work_.lost_history.add({node_.region, gap})) set_gap(own_.gap);  // All peers are told at once.
 }
 
 void Memory::regain() {
@@ -211,6 +229,8 @@ void Memory::regain() {
     regained.lost_epochs.emplace_back(partition->id, partition->request_ids.lost_epoch());
   }
   storage::Batch batch;
+  widen_gap();
+  log_gaps(batch);
   batch.records.push_back(to_bytes(regained));
   batch.records.push_back(to_bytes(standing_with_loss(Standing::vote)));
   journal_.commit(std::move(batch));

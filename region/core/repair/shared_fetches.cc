@@ -46,7 +46,7 @@ SharedFetches::Outcome SharedFetches::advance(const Partition& partition) {
   if (wait.replica != *replica) wait = {.replica = *replica, .progressed = now};
   if (wait.result && (partition.data().clock().covers(wait.result->clock) || canary("fetch_not_copied"))) {
     copy.passed.insert(*replica);
-    return {.sources = wait.result->sources};
+    return {.sources = wait.result->sources, .covered = wait.result->covered};
   }
   if (wait.result && std::exchange(wait.progress, exchanges_.progress()) != exchanges_.progress())
     wait.progressed = now;
@@ -69,6 +69,7 @@ void SharedFetches::on_pulled(const Partition& partition, const Exchanges::Pulle
   if (fetch == fetches_.end() || !pulled.vote || node_.region_of(pulled.from) == node_.region) return;
   fetch->second.sources.insert(pulled.from);
   fetch->second.clock.join(partition.data().clock());
+  fetch->second.covered = std::max(fetch->second.covered, pulled.covered);
 }
 
 // Even a fetch that does not count for the asker is worth copying, because the asker's own sync then brings
@@ -83,6 +84,7 @@ void SharedFetches::on_ask(NodeNumber from, const AskFetch& ask, const Partition
     if ((known != fetch.processes.end() && known->second == ask.process) || canary("earlier_fetch_counts")) {
       state.sources.assign(fetch.sources.begin(), fetch.sources.end());
       state.clock.join(fetch.clock);
+      state.covered = fetch.covered;
     }
   }
   work_.out.send(from, state);

@@ -23,6 +23,7 @@ class SharedFetches {
   struct Outcome {
     bool must_fetch = false;               // No other replica is left to wait for.
     std::vector<NodeNumber> sources = {};  // This replica now has the data of these remote voters.
+    crdt::Hlc covered = {};                // That data covers this watermark of this region.
   };
   // Takes the next step towards the other regions' data. The caller repeats the call while it lacks the data.
   Outcome advance(const Partition& partition);
@@ -49,6 +50,7 @@ class SharedFetches {
     std::map<NodeNumber, uint32_t> processes;  // These processes ran before the first remote sync began.
     std::set<NodeNumber> sources;
     crdt::DotSet clock;
+    crdt::Hlc covered;
   };
 
   std::optional<NodeNumber> fetcher(const Partition& partition, const Copy& copy) const;

@@ -190,12 +190,15 @@ struct NodeState {
     Configuration mine = configurations.own();
     mine.common = compatibility.agreed;
     mine.gap = own.gap;
+    if (compatibility.allows(Feature::node_watermarks)) mine.known_gaps = work.lost_history.all();
     mine.protection = configurations.protection().declared();
     return mine;
   }
   // Returns whether the session's timestamp for a region dates from before that region lost all its disks.
   bool predates_disks(const SeenIn& seen) const {
-    return (seen.region == region ? own.gap : work.sessions.gap(seen.region)).contains({seen.stamp});
+    const crdt::Hlc stamp{seen.stamp};
+    if (seen.region != region) return work.lost_history.contains(seen.region, stamp);
+    return stamp < own.gap.before && (own.gap.after < stamp || work.lost_history.contains(region, stamp));
   }
   bool takes_transactions() const { return compatibility.takes_transactions(peers, own.joining); }
   bool keeps_drafts_open() const { return compatibility.keeps_drafts_open(peers, own.joining); }

@@ -5,11 +5,12 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
+#include <utility>
 
 #include "crdt/base/ids.h"
 #include "crdt/base/time.h"
 #include "crdt/causality/hlc.h"
-#include "region/core/formats/history_gap.h"
 
 namespace atolldb::region {
 
@@ -34,18 +35,16 @@ class SessionStamps {
     return at == markers_.end() ? crdt::Hlc{} : at->second;
   }
 
-  // The gap of another region, as a node of that region has reported it last.
-  void note_gap(RegionId region, const HistoryGap& gap) { gaps_[region] = gap; }
-  HistoryGap gap(RegionId region) const {
-    const auto at = gaps_.find(region);
-    return at == gaps_.end() ? HistoryGap{} : at->second;
-  }
+  // The followers of this partition may lack watermarks that its coordinator on this node has reached.
+  void note_untold(PartitionId partition) { untold_.insert(partition); }
+  bool has_untold() const { return !untold_.empty(); }
+  std::set<PartitionId> take_untold() { return std::exchange(untold_, {}); }
 
  private:
   Instant answered_{INT64_MIN / 2};
   crdt::Hlc latest_;
   std::map<RegionId, crdt::Hlc> markers_;
-  std::map<RegionId, HistoryGap> gaps_;
+  std::set<PartitionId> untold_;
 };
 
 }  // namespace atolldb::region

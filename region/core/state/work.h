@@ -22,6 +22,7 @@
 #include "region/core/state/kept_replies.h"
 #include "region/core/state/key_stamps.h"
 #include "region/core/state/large_answers.h"
+#include "region/core/state/lost_history.h"
 #include "region/core/state/node_streams.h"
 #include "region/core/state/outgoing.h"
 #include "region/core/state/pending_buffer.h"
@@ -129,6 +130,7 @@ struct Work {
   // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.
   std::weak_ptr<const KeyBatch> large_draft;
   SessionStamps sessions;
+  LostHistory lost_history;
   KeyStamps key_stamps;
   uint32_t weak_start = 0;            // this node's latest incarnation that has acknowledged a weak write
   bool weak_writes_fill_log = false;  // Further writes could push uncommitted weak writes out of the backlog.
