@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Deletes that win (docs/internals/replication/caches.md, rule 107), on top of the regions of expiry_region.py.
+"""The string fences of version 0.7, which only an upgrade still writes, on top of the regions of expiry_region.py.
 
 Three regions write one string with TTLs. Their updates arrive in any order, or by syncs. Each part of the rule is then
 left out, and some run must fail."""
