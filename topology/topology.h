@@ -119,6 +119,11 @@ struct Topology {
     for (const DatabaseSettings& one : databases) mask |= one.cache_bytes_max > 0 ? 1U << one.number : 0;
     return static_cast<uint16_t>(mask);
   }
+  uint16_t volatile_databases() const {
+    uint32_t mask = 0;
+    for (const DatabaseSettings& one : databases) mask |= one.evicts_volatile ? 1U << one.number : 0;
+    return static_cast<uint16_t>(mask);
+  }
   uint16_t fenced_databases() const {
     uint32_t mask = cache_databases();
     for (const DatabaseSettings& one : databases) mask |= one.deletes_win ? 1U << one.number : 0;

@@ -14,6 +14,9 @@
 
 namespace atolldb::crdt {
 
+// Says why an update has to leave a new fence. A delete takes precedence.
+enum class FenceCause : uint8_t { none, replacement, deletion };
+
 struct Part {
   static constexpr uint32_t kNoContext = UINT32_MAX;
 
@@ -30,7 +33,8 @@ struct Part {
   std::vector<Dot> after;  // of an item: its actors' adds before these, where they still count; sorted
   std::vector<Timer> timers;       // of a string; those that it leaves standing are named in `live`
   std::vector<Fence> fences = {};  // of a string: all fences that its coordinator keeps; sorted by dot
-  bool leaves_fence = false;       // carry_fences() has to add a new fence. This field is never encoded.
+  FenceCause leaves_fence = FenceCause::none;  // of a string; never encoded (key_fencing.h)
+  KeyFences key_fences = {};                   // of the fence row: the fences of the key and of its range
 
   bool adds_timer() const { return !std::ranges::all_of(timers, &Timer::is_closed); }
   bool closes_timer() const {

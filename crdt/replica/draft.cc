@@ -313,7 +313,7 @@ void Draft::apply(const Delta& delta) {
     seen.name = part.name;
     if (part.context != Part::kNoContext) seen.context = 0;  // Context 0 is always the version vector.
     seen.extra.join(part.extra);
-    seen.leaves_fence = seen.leaves_fence || part.leaves_fence;
+    seen.leaves_fence = std::max(seen.leaves_fence, part.leaves_fence);
     seen.baseline = later(seen.baseline, part.baseline);
     join_baselines(seen.baselines, part.baselines);
     if (part.after_add > 0 && part.after_add < dot_.counter) seen.after_add = part.after_add;
@@ -332,8 +332,8 @@ void Draft::replace(const Delta& delta) {
   // earlier SET or DEL of this draft has already discarded the expired values.
   const bool spares = delta.parts.front().name.tag != RowTag::header && !seen_.contains(header_row());
   const auto earlier = seen_.find(string_row());
-  const bool leaves_fence =
-      delta.any_part(&Part::leaves_fence) || (earlier != seen_.end() && earlier->second.leaves_fence);
+  FenceCause leaves_fence = earlier != seen_.end() ? earlier->second.leaves_fence : FenceCause::none;
+  for (const Part& part : delta.parts) leaves_fence = std::max(leaves_fence, part.leaves_fence);
   passed_ = passed();
   const Origin origin = data_->origin();
   begin();
@@ -341,7 +341,7 @@ void Draft::replace(const Delta& delta) {
   // With these lists, neither this clear nor the next one reads all fields of a large map.
   data_->named_ = replica_.named_.of_key(stored_.prefix());
   KeyState key(*data_, key_, KeyState::to_write);
-  if (value == nullptr && !key.holds_any_value() && !leaves_fence) return;
+  if (value == nullptr && !key.holds_any_value() && leaves_fence == FenceCause::none) return;
   Delta again = key.remove_all(dot_);
   find_part(again, string_row())->leaves_fence = leaves_fence;
   if (value != nullptr)

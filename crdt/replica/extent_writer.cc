@@ -195,8 +195,11 @@ void ExtentWriter::convert(Bytes value, Hlc stamp) {
                 ? family_of_value(value)
                 : hash_of(std::to_string(stamp.value), value).low;
   LayerSource source;
+  // The eviction of a whole value leaves no fence, so the copy must not depend on that value (rule 107).
+  const bool needs_stubs = uses_patches_ && (!key_.replica().origin().fences_replacements(key_.name()) ||
+                                             canary("cached_copy_has_stub"));
   for (const Live& l : key_.string().live) {
-    if (!uses_patches_ || value.size() <= kWholeStringBytesMax || l.is_head() || l.value != value ||
+    if (!needs_stubs || value.size() <= kWholeStringBytesMax || l.is_head() || l.value != value ||
         key_.replica().is_provisional(l.dot))
       continue;
     source.values.insert(l.dot);

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "crdt/base/canary.h"
 #include "crdt/replica/extent_layers.h"
+#include "crdt/replica/key_fencing.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/fences.h"
 
@@ -51,7 +51,8 @@ void abandon_hidden_layers(const KeyRows& key, const Row& string, const Dot& dot
 void carry_fences_of_key(const Replica& replica, const DotSet& passed, const Delta& update, KeyView name,
                          std::vector<Part>& parts) {
   const auto part = std::ranges::lower_bound(parts, string_row(), {}, &Part::name);
-  if (part == parts.end() || part->name != string_row()) return;
+  if (part == parts.end() || part->name != string_row() || leaves_key_fence(parts, update.dot())) return;
+  const bool deletes = std::exchange(part->leaves_fence, FenceCause::none) == FenceCause::deletion;
   const KeyRows key(replica, name);
   const Row string = read_fenced_row(key);
   const bool has_context = part->context != Part::kNoContext;
@@ -59,39 +60,25 @@ void carry_fences_of_key(const Replica& replica, const DotSet& passed, const Del
     if (!update.contexts[part->context].contains(dot)) part->extra.insert(dot);
   };
   DotSet followers;
-  if (std::ranges::any_of(part->live, &Live::is_added) && !canary("value_follows_no_fence"))
-    followers = update.dots;
+  if (std::ranges::any_of(part->live, &Live::is_added)) followers = update.dots;
   for (const Fence& fence : string.fences) {
     // A fence can share its dot with a value or timer. A replica cannot record that only the fence is void.
     const bool is_shared = find(part->live, fence.dot) != nullptr || find(part->timers, fence.dot) != nullptr;
-    if (has_context && (passed.contains(fence.dot) || (part->leaves_fence && !is_shared)))
+    if (has_context && (passed.contains(fence.dot) || (deletes && !is_shared)))
       remove(fence.dot);
-    else if (!canary("write_drops_fence"))
+    else
       part->fences.push_back({fence.dot, fence.at_s, followers});
   }
-  if (std::exchange(part->leaves_fence, false)) {
+  if (deletes) {
     const auto at_s = static_cast<uint32_t>(std::clamp<uint64_t>(replica.time() / 1'000, 1, UINT32_MAX));
     part->fences.push_back({update.dot(), at_s, followers});
     std::ranges::sort(part->fences, {}, &Fence::dot);
   }
   if (!has_context) return;
-  for (const Live& sibling : string.hidden)
-    canary("fence_leaves_hidden") ? let_stand(*part, sibling.dot) : remove(sibling.dot);
+  for (const Live& sibling : string.hidden) remove(sibling.dot);
   abandon_hidden_layers(key, string, update.dot(), parts);
 }
 }  // namespace
-
-void ask_for_fence(const Replica& replica, KeyView key, const Dot& dot, Mutation& deletion) {
-  if (!deletion.delta) {
-    if (canary("absent_key_not_fenced")) return;
-    // A clear would have to pass on the idle rows of removed items, of which there can be very many.
-    deletion.delta = KeyState(replica, key, KeyState::to_read).remove_value(dot);
-    deletion.update().parts.push_back({.name = header_row()});
-    sort_parts(deletion.update().parts);
-    deletion.is_change = false;
-  }
-  find_part(deletion.update(), string_row())->leaves_fence = true;
-}
 
 void carry_fences(const Replica& replica, const DotSet& passed, Delta& update) {
   carry_fences_of_key(replica, passed, update, update.key, update.parts);

@@ -1,15 +1,11 @@
 #pragma once
-// Puts fences into a coordinator's updates, and removes them again (rule 107 of
-// docs/internals/replication/caches.md; tests/model/fence_model.py). Mutators and drafts only mark their
-// deletes. The finished update gets its fences from carry_fences().
+// Puts the string fences of version 0.7 into a coordinator's updates, and removes them again
+// (tests/model/fence_model.py). Only an upgrade from that version needs this file: from format 17 on, deletes
+// leave the fences of key_fencing.h instead.
 
 #include "crdt/replica/key_rows.h"
-#include "crdt/replica/mutation.h"
 
 namespace atolldb::crdt {
-
-// Marks the result of Replica::del(), so that its update leaves a fence. An absent key gets an update, too.
-void ask_for_fence(const Replica& replica, KeyView key, const Dot& dot, Mutation& deletion);
 
 // Makes each part of a string row carry the row's fences, and gives each marked delete a new fence. A part
 // with a version vector omits the fences in `passed`, and thereby removes them. Call this once for an update.

@@ -50,7 +50,8 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
     }
     Row row = decode_stored(name, bytes);
     replica.sweeps().strip(prefix, name, row);
-    out.context.join(row.context);
+    if (name != fence_row()) out.context.join(row.context);
+    for (const KeyFence& fence : row.key_fences) out.fences.push_back(fence.dot);
     for (const Timer& timer : row.timers) out.timers.emplace_back(timer.dot, timer.until_ms);
     for (const Fence& fence : row.fences) out.fences.push_back(fence.dot);
     for (Live& l : row.hidden)

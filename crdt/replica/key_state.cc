@@ -73,6 +73,7 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
         first_collection_ = find_collection(&Collection::tag, tag);
       return false;
     }
+    if (tag == RowTag::total && parts->name == fence_row()) return true;
     if (purpose == to_describe && tag == RowTag::string) {
       describe_string(bytes);
       return true;

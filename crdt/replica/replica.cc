@@ -14,8 +14,10 @@ namespace {
 
 // The encoded state holds its version, the version vector, the leaf digests and the WaitingRows. Version 2
 // adds the incoming sync. Version 3 adds the Sweeps and AheadDots, and is written only if there are any.
-constexpr uint64_t kStateVersionOldest = 1, kStateVersionPlain = 2, kStateVersion = 3;
-constexpr size_t kStateFields[] = {0, 4, 5, 7};
+// Version 4 adds the erasures of sweeps and the PartitionFences, and is written only after a fence.
+constexpr uint64_t kStateVersionOldest = 1, kStateVersionPlain = 2, kStateVersionSweeps = 3,
+                   kStateVersion = 4;
+constexpr size_t kStateFields[] = {0, 4, 5, 7, 9};
 constexpr size_t kRowOfHeadsBytesMax = 16U << 10;  // A larger string row has a whole value.
 
 void read_waiting(Reader& reader, PartitionId partition, WaitingRows& waiting) {
@@ -78,8 +80,8 @@ Replica::Snapshot Replica::snapshot() const {
   Snapshot out{{}, digests_.snapshot()};
   Writer head(out.before_digests), writer(out.after_digests);
   const DotSet ahead = ahead_.dots(clock_);
-  const bool plain = ahead.empty() && (sweeps_.empty() || canary("sweep_not_kept"));
-  const uint64_t version = plain ? kStateVersionPlain : kStateVersion;
+  const bool plain = fences_.empty() && ahead.empty() && (sweeps_.empty() || canary("sweep_not_kept"));
+  const uint64_t version = plain ? kStateVersionPlain : fences_.empty() ? kStateVersionSweeps : kStateVersion;
   head.array(kStateFields[version]);
   head.uint(version);
   write(head, clock_);
@@ -96,6 +98,9 @@ Replica::Snapshot Replica::snapshot() const {
   if (plain) return out;
   sweeps_.write(writer);
   write(writer, ahead);
+  if (version != kStateVersion) return out;
+  sweeps_.write_erased(writer);
+  fences_.write(writer);
   return out;
 }
 
@@ -104,9 +109,9 @@ Status Replica::restore(BytesView state) {
   const size_t fields = reader.array();
   const uint64_t version = reader.uint();
   if (reader.ok() && (version < kStateVersionOldest || version > kStateVersion))
-    return {Errc::version, "replica state: version " + std::to_string(version) + ", expected 1 to 3"};
+    return {Errc::version, "replica state: version " + std::to_string(version) + ", expected 1 to 4"};
   if (reader.ok() && fields != kStateFields[version])
-    reader.fail("a replica's state has 4, 5 or 7 fields, of version 1, 2 or 3");
+    reader.fail("a replica's state has 4, 5, 7 or 9 fields, of version 1, 2, 3 or 4");
   DotSet clock = read_dot_set(reader);
   LeafDigests digests(partition_, placement_);
   digests.read(reader);
@@ -119,9 +124,14 @@ Status Replica::restore(BytesView state) {
   }
   Sweeps sweeps;
   DotSet ahead;
-  if (version == kStateVersion) {
+  if (version >= kStateVersionSweeps) {
     sweeps = Sweeps::read(reader, partition_);
     ahead = read_dot_set(reader);
+  }
+  PartitionFences fences;
+  if (version == kStateVersion) {
+    sweeps.read_erased(reader);
+    fences = PartitionFences::read(reader);
   }
   if (!reader.done()) return reader.error("replica state");
   reset();
@@ -130,7 +140,8 @@ Status Replica::restore(BytesView state) {
   waiting_ = std::move(waiting);
   pull_ = std::move(pull);
   sweeps_ = std::move(sweeps);
-  ahead_ = AheadDots(std::move(ahead), pull_ && version != kStateVersion);
+  ahead_ = AheadDots(std::move(ahead), pull_ && version < kStateVersionSweeps);
+  if (!canary("checkpoint_without_fences")) fences_ = std::move(fences);
   return ok();
 }
 
@@ -157,6 +168,8 @@ void Replica::reset() {
   sort_indexes_ = {};
   steps_.reset();
   sweeps_ = {};
+  fences_ = {};
+  passed_fences_.clear();
   ahead_ = {};
 }
 
@@ -265,7 +278,7 @@ void Replica::remember(KeyState&& key, PlainFields&& fields) {
 bool Replica::remove_ahead(KeyView key, const DotSet& seen) {
   if (!scans_.empty() || pull_ || steps_ || !seen.covers(clock_) || clock_.covers(seen)) return false;
   const KeyState state(*this, key, KeyState::to_read);
-  if (!state.string().fences.empty()) return false;
+  if (!state.string().fences.empty() || has_fence_row(key) || !fences_.ranges().empty()) return false;
   Delta removal = state.remove_all({{}, 1});
   std::erase_if(removal.parts, is_delete_mark);
   const auto leaves_row = [](const Part& part) {

@@ -41,6 +41,7 @@
 #include "crdt/replica/named_items.h"
 #include "crdt/replica/read_time.h"
 #include "crdt/rows/long_keys.h"
+#include "crdt/rows/partition_fences.h"
 #include "crdt/rows/rows.h"
 #include "crdt/rows/sort_indexes.h"
 #include "crdt/rows/sweeps.h"
@@ -61,12 +62,19 @@ struct Origin {
   bool records_activity = false;  // All nodes read streams::Consumer::active_ms.
   bool versions_lists = false;    // All nodes show only one version of a list.
   bool records_basis = false;  // There are several regions, and all nodes read Live::basis and delete marks.
-  size_t packed_from = SIZE_MAX;  // A draft of more rows packs its items, which all nodes can read.
-  bool has_extents = false;       // All nodes read strings in extents.
-  uint16_t fenced_databases = 0;  // Bit d says that the deletes of database d leave fences.
-  uint16_t cache_databases = 0;   // Bit d says that database d is a cache.
-  bool marks_sums = false;        // There are several regions, and all nodes read Live::is_copied_sum.
-  bool has_patches = false;       // There are several regions, and all nodes read the patches of strings.
+  size_t packed_from = SIZE_MAX;    // A draft of more rows packs its items, which all nodes can read.
+  bool has_extents = false;         // All nodes read strings in extents.
+  uint16_t fenced_databases = 0;    // Bit d says that the deletes of database d leave fences.
+  uint16_t cache_databases = 0;     // Bit d says that database d is a cache.
+  bool marks_sums = false;          // There are several regions, and all nodes read Live::is_copied_sum.
+  bool has_patches = false;         // There are several regions, and all nodes read the patches of strings.
+  bool has_key_fences = false;      // All nodes merge the fences of whole keys.
+  uint16_t volatile_databases = 0;  // Bit d says that the cache in database d spares keys without a TTL.
+
+  // Returns whether evicting or overwriting a divisible value of this key leaves a fence.
+  bool fences_replacements(KeyView key) const {
+    return has_key_fences && (((fenced_databases & cache_databases) >> key.database()) & 1) != 0;
+  }
 };
 
 class Replica {
@@ -168,10 +176,25 @@ class Replica {
   // `which`. Requires: no replica can need these baselines any more (rule 13).
   void drop_baselines(BytesView row_key, uint64_t which);
 
+  // -- Fences (replica_fences.cc)
+  const PartitionFences& fences() const { return fences_; }
+  // `databases` returns the mask of the databases whose deletes leave fences.
+  void follow_settings(std::function<uint16_t()> databases) { fenced_databases_ = std::move(databases); }
+  bool may_have_fences(uint8_t database) const;
+  bool has_fence_row(KeyView key) const;
+  // Counts the fences that have erased a range. Updates do not name the keys of such a range.
+  uint64_t ranges_merged() const { return ranges_merged_; }
+  // Lets drop_baselines() forget the fences with these dots. Requires: every replica anywhere has those dots,
+  // and all updates that were made without them are here.
+  void note_passed_fences(const DotSet& passed);
+
   // -- Short paths: fast paths on which a data type replaces one row without building a delta
   // Whether short paths are safe. They are unsafe during syncs, background clears and repairs, which track
   // all changes, and while any row retains a causal context, which may already supersede the update.
-  bool is_quiet() const { return scans_.empty() && waiting_.empty() && comparable(); }
+  // They would also miss the fence of a range.
+  bool is_quiet() const {
+    return scans_.empty() && waiting_.empty() && comparable() && fences_.ranges().empty();
+  }
   // Records the update `dot`, which changes one row's digest from `before` to `after`. The caller stores the
   // row. Requires: is_quiet(); the row is not a collection item, and has no expiry times or baselines.
   void apply_row(const KeyPlace& key, BytesView row_key, const std::optional<RowDigest>& before,
@@ -328,8 +351,9 @@ class Replica {
   struct Steps {
     Delta delta;  // the update, with only those unmerged parts that are no items
     EncodedItems rest;
-    size_t section = 0;               // All earlier sections are merged.
-    std::vector<size_t> adding = {};  // These sections add items.
+    size_t section = 0;                       // All earlier sections are merged.
+    std::vector<size_t> adding = {};          // These sections add items.
+    std::map<size_t, Part> fence_parts = {};  // Each step of a section has to know the section's fences.
   };
 
   void copy_for_key(const Replica& base, const Bytes& prefix);
@@ -342,7 +366,17 @@ class Replica {
   void merge(const At& at, HeldRow& held, const Part& part, const std::vector<DotSet>& contexts,
              const std::vector<DotSet>& rests, const DotSet* excluded) const;
   void merge_key(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
-                 const DotSet* joins);
+                 const DotSet* joins, const Part* fences = nullptr);
+  void merge_rows(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
+                  const DotSet* joins);
+  bool lies_in_ranges(const At& at) const;
+  KeyFences fences_of(const At& at, const Row& stored) const;
+  bool has_fence(const At& at, const Row& stored, const KeyFence& fence) const;
+  bool merge_fences(const At& at, const std::vector<DotSet>& contexts, const Part* carried, bool is_sync);
+  void merge_range_fence(const HashRange& range, const KeyFence& fence);
+  DotSet merge_partition_fences(const PartitionFences& theirs);
+  void erase_key(const At& at);
+  void forget_fences(const At& at, HeldRow& held);
   void merge_section(const Delta& delta, const SectionView& section);
   void store(const At& at, HeldRow& held, bool caller_indexes_members = false);
   void keep_name(BytesView prefix, KeyView key = {}) {
@@ -373,6 +407,10 @@ class Replica {
   DotSet stable_floors_;
   Dot first_provisional_;
   Sweeps sweeps_;
+  PartitionFences fences_;
+  DotSet passed_fences_;
+  uint64_t ranges_merged_ = 0;
+  std::function<uint16_t()> fenced_databases_;
   mutable ReadTime time_;
   std::unique_ptr<Remembered> remembered_;  // This cache is dropped when any row changes.
   std::unique_ptr<Steps> steps_;

@@ -174,6 +174,7 @@ bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
         (!is_of_long_key(key) && placement_.place_stored(partition_, parts->key).hash != parts->place.hash) ||
         parts->place.partition != partition_ || placement_.leaf_of(parts->place.hash) != leaf)
       return false;
+    if (parts->name == fence_row()) continue;  // Only a merge may add a fence, which has to erase its key.
     Result<Row> row = decode_row(parts->name, bytes);
     if (!row) return false;
     Theirs one{Bytes(key), std::move(*row), parts->name, digest_of_row(key, parts->name.tag, bytes), {},

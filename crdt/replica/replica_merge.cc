@@ -9,6 +9,7 @@
 #include "crdt/causality/restrict.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/replica/key_fencing.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/fences.h"
 #include "crdt/rows/field_index.h"
@@ -31,6 +32,8 @@ bool leaves_nothing(const Part& part, const std::vector<DotSet>& rests) {
          part.fences.empty() && part.extra.empty() &&
          (part.context == Part::kNoContext || rests[part.context].empty());
 }
+
+bool is_fence_part(const Part& part) { return part.name.tag == RowTag::total && part.name == fence_row(); }
 
 struct Seen {
   const DotSet* context = nullptr;
@@ -329,7 +332,7 @@ std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& p
   for (const Part& part : parts) {
     const RowTag tag = part.name.tag;
     const bool known = is_item(tag) ? knows_items : tag != RowTag::journal && knows_strings;
-    if (is_held(part.name) || (known && leaves_nothing(part, rests))) continue;
+    if (is_held(part.name) || (known && leaves_nothing(part, rests)) || is_fence_part(part)) continue;
     HeldRow& held = out.emplace_back();
     held.name = part.name;
     held.row_key = row_key(at.prefix, part.name);
@@ -388,7 +391,7 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   }
   // Only a version vector also voids all siblings that a fence has hidden.
   const auto ends_fence = [&seen](const Dot& dot) { return seen.context != nullptr && seen.contains(dot); };
-  if (has_fences && merge_fences(row, part.fences, ends_fence, is_dot_gone)) held.changed = true;
+  if (has_fences && crdt::merge_fences(row, part.fences, ends_fence, is_dot_gone)) held.changed = true;
   const RowType& type = row_type(part.name.tag);
   if (type.merge(part, row)) held.changed = true;
   if (row.live.empty()) row.subject.clear();
@@ -403,9 +406,23 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
 }
 
 // Merges the parts of one key; the header's part, if any, comes first. `joins` are the dots to add to the
-// version vector, or null in a sync or repair.
+// version vector, or null in a sync or repair. A step of a large update passes its section's `fences`.
 void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
-                        const DotSet* joins) {
+                        const DotSet* joins, const Part* fences) {
+  // The writes of a draft carry no fences yet, and follow all stored fences.
+  if (is_copy_ || parts.empty()) return merge_rows(at, contexts, parts, joins);
+  const Part* carried = fences != nullptr ? fences : find_fence_part(parts);
+  if ((carried == nullptr && !may_have_fences(at.key.database())) ||
+      merge_fences(at, contexts, carried, joins == nullptr))
+    return merge_rows(at, contexts, parts, joins);
+  std::vector<Part> records;
+  std::ranges::copy_if(parts, std::back_inserter(records),
+                       [](const Part& part) { return part.name.tag == RowTag::journal; });
+  merge_rows(at, contexts, records, joins);
+}
+
+void Replica::merge_rows(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
+                         const DotSet* joins) {
   // A running scan ends with this update's delta, so the scan needs no context of it. That matters with
   // slots, where the scan of one partition can outlast millions of writes.
   const DotSet& known = placement_.by_slots ? clock_ : retained();
@@ -421,7 +438,7 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   for (const Part& part : parts) {
     while (held != rows.end() && held->name < part.name) ++held;
     const bool excludes = is_item(part.name.tag) && header != nullptr && !canary("clear_by_element");
-    if (held != rows.end() && held->name == part.name) {
+    if (held != rows.end() && held->name == part.name && !is_fence_part(part)) {
       const bool was_stripped = std::exchange(held->changed, false);
       merge(at, *held, part, contexts, rests, excludes ? &header->row.context : nullptr);
       if (held->changed && joins == nullptr) ++synced_changes_;
@@ -471,6 +488,11 @@ void Replica::store(const At& at, HeldRow& held, bool caller_indexes_members) {
     counts_.note_timers(at.prefix, row);
     if (const uint32_t first_s = first_fence_s(row); first_s != held.first_fence_s)
       rows_.note_fences(at.prefix, held.first_fence_s, first_s);
+  } else if (held.name.tag == RowTag::total && held.name == fence_row()) {
+    const bool had_fences = held.old_baselines != 0, has_fences = !row.key_fences.empty();
+    if (had_fences != has_fences)
+      rows_.note_fences(at.prefix, had_fences ? Rows::kKeyFenceTime : 0,
+                        has_fences ? Rows::kKeyFenceTime : 0);
   }
   if (is_item(held.name.tag))
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
@@ -509,6 +531,7 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
   ensure(parts.has_value(), "baselines are noted with their row key");
   const At at{parts->key, Bytes(parts->prefix), placement_.leaf_of(parts->place.hash)};
   HeldRow held = hold(at, parts->name);
+  if (held.name == fence_row()) return forget_fences(at, held);
   const bool is_mark = held.row.baseline && held.row.baseline->is_delete_mark();
   if (held.old_baselines != which && is_mark) return rows_.note_old_baselines(row_key, held.old_baselines);
   if (!held.present || held.old_baselines != which) return;

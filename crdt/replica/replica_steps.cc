@@ -9,6 +9,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/key_fencing.h"
 #include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
@@ -18,6 +19,13 @@ std::vector<Part> without_items(const std::vector<Part>& parts) {
   std::vector<Part> out;
   std::ranges::copy_if(parts, std::back_inserter(out),
                        [](const Part& part) { return !is_item(part.name.tag); });
+  return out;
+}
+
+std::map<size_t, Part> fence_parts_of(const Delta& delta) {
+  std::map<size_t, Part> out;
+  for (size_t i = 0; i <= delta.more.size(); ++i)
+    if (const Part* part = find_fence_part(delta.section(i).parts)) out.emplace(i, *part);
   return out;
 }
 }  // namespace
@@ -42,6 +50,7 @@ void Replica::begin_steps(const Delta& delta, SharedBytes encoded, const Merged&
   rest.parts.clear();
   for (const Section& section : delta.more) rest.more.push_back({section.key, without_items(section.parts)});
   steps_ = std::make_unique<Steps>(Steps{std::move(rest), EncodedItems(std::move(encoded))});
+  steps_->fence_parts = fence_parts_of(delta);
   const auto adds_item = [](const Part& part) { return is_item(part.name.tag) && !part.live.empty(); };
   for (size_t i = 0; i <= delta.more.size(); ++i)
     if (std::ranges::any_of(delta.section(i).parts, adds_item)) steps_->adding.push_back(i);
@@ -60,13 +69,15 @@ Status Replica::resume_steps(Bytes&& update, size_t section, size_t left) {
   if (!clock_.covers(delta->dots) || section > delta->more.size() || left > rest.left_in(section))
     return {Errc::corrupt, "a checkpoint has another update than the one that it has half merged"};
   if (canary("resumed_merge_skips_item") && left > 1) --left;
+  std::map<size_t, Part> fence_parts = fence_parts_of(*delta);
   delta->parts.clear();
   for (Section& one : delta->more) one.parts = without_items(one.parts);
   if (section > 0 && left < rest.left_in(section)) delta->more[section - 1].parts.clear();
   for (size_t i = 0; i <= section; ++i)
     for (const size_t kept = i < section ? 0 : left; rest.left_in(i) > kept;)
       rest.take(i, std::min(kSkippedAtOnce, rest.left_in(i) - kept));
-  steps_ = std::make_unique<Steps>(Steps{std::move(*delta), std::move(rest), section});
+  steps_ =
+      std::make_unique<Steps>(Steps{std::move(*delta), std::move(rest), section, {}, std::move(fence_parts)});
   return ok();
 }
 
@@ -80,7 +91,7 @@ bool Replica::apply_in_portions(const Delta& delta, BytesView encoded, size_t ro
   for (size_t i = 0; i <= delta.more.size(); ++i) {
     const Key& key = delta.section(i).key;
     for (std::vector<Part> parts = without_items(delta.section(i).parts);; parts = rest.take(i, rows_max)) {
-      merge_key(locate(key), delta.contexts, parts, &no_dots);
+      merge_key(locate(key), delta.contexts, parts, &no_dots, find_fence_part(delta.section(i).parts));
       merged({key, parts}, rest.left_in(i) > 0);
       if (rest.left_in(i) == 0) break;
     }
@@ -112,8 +123,10 @@ bool Replica::take_step(size_t rows_max, const Merged& merged) {
         break;
       }
     std::vector<Part> items = steps->rest.take(section, rows_max);
+    const auto fences = steps->fence_parts.find(section);
     in_step_ = true;
-    merge_key(locate(key), delta.contexts, items, &delta.dots);
+    merge_key(locate(key), delta.contexts, items, &delta.dots,
+              fences != steps->fence_parts.end() ? &fences->second : nullptr);
     in_step_ = false;
     if (rows_.indexes_any()) rows_.note_step(locate(key).prefix, delta, {key, items});
     items.insert(items.begin(), std::make_move_iterator(parts.begin()), std::make_move_iterator(parts.end()));

@@ -139,7 +139,8 @@ Part part_of(NamedRow&& item) {
   if (part.name.tag != RowTag::header) part.context = 0;
   part.extra = std::move(item.row.context);
   reveal_hidden(item.row);
-  if (!canary("sync_without_fences")) part.fences = std::move(item.row.fences);
+  part.fences = std::move(item.row.fences);
+  if (!canary("sync_without_fences")) part.key_fences = std::move(item.row.key_fences);
   part.live = std::move(item.row.live);
   part.subject = std::move(item.row.subject);
   part.baseline = item.row.baseline;
@@ -328,7 +329,10 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
   check.reach(all ? partition_end(partition_) : Bytes(next));
   if (all) check.leave_out(kTreeLeaves);
   chunk.end_key();
-  return {encode_units(clock_, chunk.keys()), std::move(next), check.take_differing()};
+  const auto hash_at = [](BytesView place) { return read_big_endian(place.substr(2, sizeof(uint64_t))); };
+  const PartitionFences fences =
+      fences_.between(has_key_prefix(cursor) ? hash_at(cursor) : 0, all ? UINT64_MAX : hash_at(next));
+  return {encode_units(clock_, chunk.keys(), fences), std::move(next), check.take_differing()};
 }
 
 void Replica::end_scan(uint64_t number) {
@@ -381,7 +385,9 @@ Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk, bool is_stag
 
 // Merges the received rows with `own`, the keys of the local rows in the same range, one key at a time.
 void Replica::merge_range(Units&& units, const std::vector<Bytes>& own) {
-  const std::vector<DotSet> contexts{units.clock};
+  std::vector<DotSet> contexts{units.clock};
+  if (!units.fences.empty() && !canary("sync_without_ranges"))
+    contexts.push_back(merge_partition_fences(units.fences));
   auto row = own.begin();
   const auto take_key = [&](BytesView prefix) {
     std::vector<RowName> names;

@@ -1,5 +1,6 @@
 #pragma once
-// The fences of a string row (rule 107 of docs/internals/replication/caches.md).
+// The fences of a string row, which only an upgrade from version 0.7 needs. They hide concurrent strings.
+// From format 17 on, deletes leave the fences of key_fences.h instead.
 //
 // Invariant of a stored row: Row::live has the siblings that follow every fence, and Row::hidden has the
 // other siblings. Reads and mutators look only at Row::live, so only merges and syncs have to know about

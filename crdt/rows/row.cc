@@ -103,10 +103,13 @@ void drop_old_baselines(Row& row) {
 
 uint64_t old_baselines(const Row& row) {
   if (row.baseline && row.live.empty()) return version_of(*row.baseline);
+  constexpr uint64_t kPrime = 0x100000001b3;
   uint64_t out = 0;
+  for (const KeyFence& fence : row.key_fences)
+    for (const uint64_t word : {fence.stamp, uint64_t{raw(fence.dot.actor.node)}, fence.dot.counter})
+      out = (out ^ word) * kPrime + 1;
   for (const ActorBaseline& b : row.baselines) {
     if (bears_on_total(row, b)) continue;
-    constexpr uint64_t kPrime = 0x100000001b3;
     for (const uint64_t word : {uint64_t{raw(b.actor.node)}, uint64_t{b.actor.start}, version_of(b.baseline)})
       out = (out ^ word) * kPrime + 1;
   }
@@ -175,7 +178,7 @@ Bytes encode(const Row& row, const RowName& name, RowLayout* layout) {
   const RowType& type = row_type(name.tag);
   type.write_live(writer, row);
   at.baseline = out.size();
-  type.write_baselines(writer, row);
+  row.key_fences.empty() ? type.write_baselines(writer, row) : write(writer, row.key_fences);
   at.context = out.size();
   write(writer, row.context);
   if (layout != nullptr) *layout = at;
@@ -200,7 +203,13 @@ Result<Row> decode_row(const RowName& name, BytesView bytes) {
     if (holds_fences(deadlines)) deadlines = read_fenced(reader, deadlines, name.tag, row.fences, row.hidden);
     if (!deadlines.empty()) read_deadlines(reader, deadlines, name.tag, row.live, row.timers);
   }
-  type.read_baselines(reader, row);
+  if (name.tag == RowTag::total && name == fence_row()) {
+    row.key_fences = read_key_fences(reader);
+    if (!row.live.empty() || std::ranges::any_of(row.key_fences, &KeyFence::is_range))
+      reader.fail("a fence row holds only the fences of its own key");
+  } else {
+    type.read_baselines(reader, row);
+  }
   row.context = read_dot_set(reader);
   if (!reader.done()) return reader.error("row");
   return row;

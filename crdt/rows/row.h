@@ -17,6 +17,7 @@
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/digest.h"
+#include "crdt/rows/key_fences.h"
 #include "crdt/rows/row_key.h"
 
 namespace atolldb::crdt {
@@ -148,7 +149,7 @@ const Timer* find(const std::vector<Timer>& timers, const Dot& dot);
 // Requires: there is none with that dot.
 void insert_sorted(std::vector<Timer>& timers, Timer timer);
 
-// A delete that wins leaves a fence in the string row, which hides concurrent values (fences.h). The fence
+// Before format 17, a delete that wins leaves a fence in the string row (fences.h). The fence
 // has the dot of its update, which a sibling or timer of the same transaction may share.
 struct Fence {
   Dot dot;
@@ -193,7 +194,8 @@ bool join_baseline(Baselines& into, const Actor& actor, const Baseline& baseline
 bool join_baselines(Baselines& into, const Baselines& from);
 
 struct Row;
-// Names the row's baselines that bear on no total; 0: there are none. Others have another number.
+// Names the row's baselines that bear on no total; 0: there are none. Others have another number. The fences
+// of a key count as such baselines, because they also wait for a horizon.
 uint64_t old_baselines(const Row& row);
 void drop_old_baselines(Row& row);
 
@@ -223,10 +225,11 @@ struct Row {
   std::vector<Timer> timers;       // of a string row; sorted by dot
   std::vector<Fence> fences = {};  // of a string row; sorted by dot
   std::vector<Live> hidden = {};   // the siblings that a fence hides; sorted by dot
+  KeyFences key_fences = {};       // of the fence row, which holds no fence of a range
 
   bool empty() const {
     return live.empty() && !baseline && baselines.empty() && context.empty() && timers.empty() &&
-           fences.empty();
+           fences.empty() && key_fences.empty();
   }
   // Returns the earliest expiry time that the row has from its key, or kNever.
   uint64_t first_deadline() const;

@@ -38,7 +38,9 @@ class Rows {
   virtual BytesView view_chunk(BytesView /*row_key*/, size_t& /*offset*/) { return {}; }
   // Something of the key with this prefix expires then, or has to be looked at.
   virtual void note_deadline(BytesView, uint64_t) {}
-  // The time of the key's oldest fence has changed. The time 0 stands for no fence.
+  // The time of the key's oldest fence has changed. The time 0 stands for no fence. The fences of a fence row
+  // all have the time kKeyFenceTime.
+  static constexpr uint32_t kKeyFenceTime = UINT32_MAX;
   virtual void note_fences(BytesView /*prefix*/, uint32_t /*before_s*/, uint32_t /*after_s*/) {}
   // The row has baselines that bear on no total. `which`: see old_baselines().
   virtual void note_old_baselines(BytesView /*row_key*/, uint64_t /*which*/) {}

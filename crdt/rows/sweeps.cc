@@ -13,7 +13,7 @@ constexpr size_t kSweepFields = 4;  // the fields of an encoded Sweep
 
 bool Sweep::strip(const RowName& name, Row& row) const {
   if (!is_item(name.tag)) return false;
-  const auto gone = [this](const Live& l) { return !l.is_total() && cleared.contains(l.dot); };
+  const auto gone = [this](const Live& l) { return (l.is_total() ? erased : cleared).contains(l.dot); };
   if (std::erase_if(row.live, gone) == 0) return false;
   if (row.live.empty()) row.subject.clear();
   return true;
@@ -40,6 +40,11 @@ void Sweeps::begin(const Bytes& prefix, const DotSet& seen, bool takes_all) {
     sweep.live.emplace();
   }
   sweep.cleared.join(seen);
+}
+
+void Sweeps::begin_erasure(const Bytes& prefix, const DotSet& held) {
+  begin(prefix, held, true);
+  if (!canary("sweep_spares_totals")) sweeps_.at(prefix).erased.join(held);
 }
 
 void Sweeps::forget_live(Sweep& sweep) {
@@ -83,6 +88,16 @@ void Sweeps::write(Writer& writer) const {
     writer.bin(sweep.cursor);
     writer.uint(sweep.again ? 1 : 0);
   }
+}
+
+void Sweeps::write_erased(Writer& writer) const {
+  writer.array(sweeps_.size());
+  for (const auto& [prefix, sweep] : sweeps_) crdt::write(writer, sweep.erased);
+}
+
+void Sweeps::read_erased(Reader& reader) {
+  reader.array_of(sweeps_.size());
+  for (auto& [prefix, sweep] : sweeps_) sweep.erased = read_dot_set(reader);
 }
 
 Sweeps Sweeps::read(Reader& reader, PartitionId partition) {

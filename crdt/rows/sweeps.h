@@ -31,6 +31,7 @@ struct Sweep {
   // If set, lists all rows that may hold a visible value, so that reads can skip the other, unswept rows. The
   // list is dropped at a restart, and when it grows too large.
   std::optional<std::set<RowName>> live;
+  DotSet erased = {};  // A fence also removes the totals with these dots.
 
   // Removes the cleared dots from a row, and returns whether it had any. The dots are not added to the row's
   // context, because the header's context applies to all items.
@@ -51,6 +52,8 @@ class Sweeps {
 
   // Records a clear that has seen the dots `seen`. `takes_all` means that the replica holds no other dots.
   void begin(const Bytes& prefix, const DotSet& seen, bool takes_all);
+  // Records that a fence has erased the key, whose items hold only dots of `held`.
+  void begin_erasure(const Bytes& prefix, const DotSet& held);
   // Records that an item row was stored or erased.
   void note_item(BytesView prefix, const RowName& name, bool is_live);
   // advance() and end_pass() record the progress of the key's sweep.
@@ -62,6 +65,9 @@ class Sweeps {
   // A checkpoint keeps the sweeps in the replica's state.
   void write(Writer& writer) const;
   static Sweeps read(Reader& reader, PartitionId partition);
+  // From format 17 on, the state also has each sweep's `erased`.
+  void write_erased(Writer& writer) const;
+  void read_erased(Reader& reader);
 
  private:
   void forget_live(Sweep& sweep);

@@ -12,8 +12,9 @@ namespace atolldb::crdt {
 namespace {
 
 // In version 2 each key says its database. Units with keys of database 0 alone are written in version 1.
-// Version 3 is version 2 with rows that stand.
-constexpr uint64_t kUnitsVersionPlain = 1, kUnitsVersionDatabases = 2, kUnitsVersion = 3;
+// Version 3 is version 2 with rows that stand. Version 4 adds the fences of the partition.
+constexpr uint64_t kUnitsVersionPlain = 1, kUnitsVersionDatabases = 2, kUnitsVersionStanding = 3,
+                   kUnitsVersion = 4;
 constexpr size_t kUnitsFields = 3;  // version, clock, keys
 
 void write_rows(Writer& writer, const std::vector<EncodedRow>& rows) {
@@ -81,14 +82,17 @@ Status read_rows(Reader& reader, bool elements, bool may_stand, std::vector<Name
 
 }  // namespace
 
-Bytes encode_units(const DotSet& clock, const std::vector<EncodedKey>& keys) {
-  const bool stands = any_stands(keys);
+Bytes encode_units(const DotSet& clock, const std::vector<EncodedKey>& keys, const PartitionFences& fences) {
+  const bool stands = !fences.empty() || any_stands(keys);
   const bool plain =
       !stands && std::ranges::all_of(keys, [](const EncodedKey& one) { return one.key.database() == 0; });
   Bytes out;
   Writer writer(out);
-  writer.array(kUnitsFields);
-  writer.uint(stands ? kUnitsVersion : plain ? kUnitsVersionPlain : kUnitsVersionDatabases);
+  const uint64_t unfenced = stands  ? kUnitsVersionStanding
+                            : plain ? kUnitsVersionPlain
+                                    : kUnitsVersionDatabases;
+  writer.array(kUnitsFields + (fences.empty() ? 0 : 1));
+  writer.uint(fences.empty() ? unfenced : kUnitsVersion);
   write(writer, clock);
   writer.array((plain ? 3 : 4) * keys.size());
   for (const EncodedKey& key : keys) {
@@ -97,6 +101,7 @@ Bytes encode_units(const DotSet& clock, const std::vector<EncodedKey>& keys) {
     write_rows(writer, key.rows);
     write_rows(writer, key.elements);
   }
+  if (!fences.empty()) fences.write(writer);
   return out;
 }
 
@@ -105,14 +110,15 @@ Result<Units> decode_units(BytesView bytes) {
   const size_t fields = reader.array();
   const uint64_t version = reader.uint();
   if (reader.ok() && (version == 0 || version > kUnitsVersion))
-    return {Errc::version, "units: version " + std::to_string(version) + ", expected 1 to 3"};
-  if (fields != kUnitsFields) reader.fail("units have 3 fields");
+    return {Errc::version, "units: version " + std::to_string(version) + ", expected 1 to 4"};
+  if (fields != kUnitsFields + (version == kUnitsVersion ? 1 : 0))
+    reader.fail("units have 3 fields, or 4 in version 4");
   Units out;
   out.clock = read_dot_set(reader);
   const size_t keys = reader.array();
   const size_t fields_each = version == kUnitsVersionPlain ? 3 : 4;
   if (keys % fields_each != 0) reader.fail("a key of a chunk has another number of fields");
-  const bool may_stand = version == kUnitsVersion;
+  const bool may_stand = version >= kUnitsVersionStanding;
   for (size_t i = 0; i < keys && reader.ok(); i += fields_each) {
     KeyUnits& key = out.keys.emplace_back();
     key.key = Key(reader.bin(kKeyBytesMax));
@@ -120,6 +126,7 @@ Result<Units> decode_units(BytesView bytes) {
     if (Status read = read_rows(reader, false, may_stand, key.rows); !read) return read.error();
     if (Status read = read_rows(reader, true, may_stand, key.elements); !read) return read.error();
   }
+  if (version == kUnitsVersion) out.fences = PartitionFences::read(reader);
   if (!reader.done()) return reader.error("units");
   return out;
 }

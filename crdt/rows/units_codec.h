@@ -11,6 +11,7 @@
 #include "crdt/base/key.h"
 #include "crdt/base/result.h"
 #include "crdt/causality/dot_set.h"
+#include "crdt/rows/partition_fences.h"
 #include "crdt/rows/row.h"
 
 namespace atolldb::crdt {
@@ -41,9 +42,11 @@ struct KeyUnits {
 struct Units {
   DotSet clock;  // the sender's, when it encoded the chunk
   std::vector<KeyUnits> keys;
+  PartitionFences fences = {};
 };
 
-Bytes encode_units(const DotSet& clock, const std::vector<EncodedKey>& keys);
+Bytes encode_units(const DotSet& clock, const std::vector<EncodedKey>& keys,
+                   const PartitionFences& fences = {});
 // Validates every row. Errc::corrupt, Errc::version, Errc::too_large.
 Result<Units> decode_units(BytesView bytes);
 

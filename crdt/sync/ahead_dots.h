@@ -36,6 +36,10 @@ class AheadDots {
     expect(dots);
     leaves_.set(leaf);
   }
+  void expect(const Dot& dot, uint32_t leaf) {
+    dots_.insert(dot);
+    leaves_.set(leaf);
+  }
   // Records the dots of parts that were merged without advancing the version vector.
   void add(const DotSet& clock, uint32_t leaf, const std::vector<Part>& parts) {
     dots_.subtract(clock);

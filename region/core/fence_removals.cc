@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "crdt/base/canary.h"
 #include "crdt/rows/fences.h"
 #include "region/core/state/cleanup_pace.h"
 #include "region/core/state/cut_off.h"
@@ -50,7 +49,7 @@ bool FenceRemovals::exceeds(Scope scope, uint64_t percent_of_share) const {
 // A flush replaces a whole cache by fences. While all nodes are up, a horizon gets time to pass those fences.
 bool FenceRemovals::must_make_room(Scope scope, uint32_t at_s) const {
   const bool is_overdue = has_age(at_s, kFenceOverdueS);
-  if (exceeds(scope, kFencePercentMax) && !canary("fences_fill_cache"))
+  if (exceeds(scope, kFencePercentMax))
     return is_overdue || exceeds(scope, kYoungFencePercentMax) ||
            std::ranges::any_of(node_.peers.all(), [](const auto& peer) { return !peer.second.up; });
   return bytes_ > kFenceBytesOfFullDisk && is_overdue && has_full_replica(node_, scope.first);
@@ -60,9 +59,9 @@ void FenceRemovals::begin_passes() {
   const Instant now = node_.now.monotonic;
   next_survey_ = now + kSurveyFencesEvery;
   std::erase_if(schedules_, [this](const auto& one) { return !held_.fences.scopes().contains(one.first); });
-  bytes_ = 0;
-  for (const auto& [scope, tally] : held_.fences.scopes()) bytes_ += tally.bytes;
+  bytes_ = held_.fences.bytes();
   for (const auto& [scope, tally] : held_.fences.scopes()) {
+    if (tally.keys > 0 && tally.first_s == crdt::Rows::kKeyFenceTime) continue;
     Schedule& schedule = schedules_[scope];
     if (now < schedule.next || !partitions_.contains(scope.first)) continue;
     Coordinator* remover = tally.keys > 0 ? remover_of(*partitions_.at(scope.first)) : nullptr;
@@ -85,6 +84,7 @@ bool FenceRemovals::continue_pass(Scope scope, Bytes& cursor, size_t& keys_left)
   const size_t wanted = std::min(keys_left--, kFencesAStep);
   const std::vector<FenceIndex::Entry> entries = held_.fences.read(scope, cursor, wanted);
   for (const FenceIndex::Entry& entry : entries) {
+    if (entry.at_s == crdt::Rows::kKeyFenceTime) return false;
     const bool is_forced = remover != nullptr && must_make_room(scope, entry.at_s);
     if (!is_forced && !is_due(scope, entry.at_s, remover != nullptr)) return false;
     if (!node_.store.has_reserve() || (remover != nullptr && !remover->term().has_few_uncommitted(2)))
@@ -101,7 +101,7 @@ bool FenceRemovals::continue_pass(Scope scope, Bytes& cursor, size_t& keys_left)
       journal_.commit_from_reserve(std::move(batch));
     } else if (remover == nullptr) {
       return false;
-    } else if (key && !canary("fences_stay")) {
+    } else if (key) {
       remover->remove_fences(*key, string, is_forced);
     }
   }

@@ -1,7 +1,7 @@
 #pragma once
-// Removes the fences of deletes, by ordinary updates of their coordinator (rule 107 of
-// docs/internals/replication/caches.md). After each horizon, a *pass* goes through the old entries of the
-// FenceIndex. Upkeep owns this object.
+// Removes the string fences of version 0.7, by ordinary updates of their coordinator (crdt/rows/fences.h).
+// After each horizon, a *pass* goes through the old entries of the FenceIndex. Only an upgrade from that
+// version needs this class. Upkeep owns this object.
 
 #include <functional>
 #include <map>

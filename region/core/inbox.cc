@@ -299,7 +299,8 @@ void Inbox::on(const Horizon& m) {
     if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
       coordinator->horizons().on_answer(node_.region_of(from_), m);
   } else if (const Partition* partition = parts_.partitions.peek(m.partition)) {
-    partition->note_horizon(m.seen, m.issued, partition->data().clock());
+    if (partition->note_horizon(m.seen, m.issued, partition->data().clock()) && m.ends_fences)
+      parts_.partitions.wake(m.partition)->data().note_passed_fences(m.seen);
     if (m.revision != 0) parts_.partitions.wake(m.partition)->retire_given_up(m.revision, m.issued);
   }
 }

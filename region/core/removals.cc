@@ -297,6 +297,7 @@ size_t Removals::step(Partition& partition, uint64_t now_ms, size_t work_max) {
 }
 
 bool Removals::drop_baselines() {
+  if (node_.now.monotonic >= next_range_horizons_) ask_for_horizons_of_ranges();
   if (held_.old_baselines.size() == 0) return false;
   if (node_.now.monotonic >= next_horizons_) ask_for_horizons();
   const size_t rows_max = std::max(work_.load.waiting > 0 ? kBaselinesBesideClients : kBaselinesAStep,
@@ -322,6 +323,13 @@ void Removals::ask_for_horizons() {
     held_.old_baselines.gather(id, partition.data().clock());
     ask_for_horizon(partition);
   }
+}
+
+// The fence of a range has no row that OldBaselines could note (rule 107).
+void Removals::ask_for_horizons_of_ranges() {
+  next_range_horizons_ = node_.now.monotonic + kAskForHorizonEvery;
+  for (const auto& [id, partition] : partitions_)
+    if (!partition->data().fences().ranges().empty()) ask_for_horizon(*partition);
 }
 
 void Removals::ask_for_horizon(Partition& partition) {

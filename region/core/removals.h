@@ -61,6 +61,7 @@ class Removals {
   uint64_t ask_for_watermarks(const Partition& partition, uint64_t now_ms, bool may_ask);
   uint64_t marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const;
   void ask_for_horizons();
+  void ask_for_horizons_of_ranges();
   void look_for_retired();
   void ask_for_horizon(Partition& partition);
 
@@ -72,7 +73,7 @@ class Removals {
   std::map<PartitionId, Spread> spreads_;
   std::map<PartitionId, Bytes> hurried_;  // hurry_marked_layers() has passed the entries up to these names.
   PartitionId last_{};
-  Instant next_horizons_{INT64_MIN}, next_retired_{INT64_MIN};
+  Instant next_horizons_{INT64_MIN}, next_range_horizons_{INT64_MIN}, next_retired_{INT64_MIN};
   std::set<PartitionId> stripping_;  // they have rows that wait for retired nodes
   std::map<PartitionId, Progress> progress_;
   CleanupPace pace_;

@@ -147,7 +147,8 @@ void Upkeep::remove_expired() {
   const bool dropped = all_whole && removals_.drop_baselines();
   const bool stripped = all_whole && node_.store.has_reserve() && removals_.strip_retired();
   const bool has_fence_work = all_whole && fence_removals_.step(wake_);
-  if (removed || dropped || stripped || has_fence_work)
+  const bool has_bounded = all_whole && fence_bounds_.step(wake_);
+  if (removed || dropped || stripped || has_fence_work || has_bounded)
     next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
 }
 

@@ -8,6 +8,7 @@
 
 #include "region/core/coordinator/cache_evictor.h"
 #include "region/core/expiry_surveys.h"
+#include "region/core/fence_bounds.h"
 #include "region/core/fence_removals.h"
 #include "region/core/removals.h"
 #include "region/core/repair/comparisons.h"
@@ -36,6 +37,7 @@ class Upkeep {
         stale_deadlines_(node, journal, held, partitions),
         evictor_(node, work, partitions, wake_),
         expiry_surveys_(node, work, journal, held, partitions),
+        fence_bounds_(node, journal, held, partitions),
         fence_removals_(node, work, journal, held, partitions),
         scrub_(node, work, journal, held, partitions),
         comparisons_(node, work, journal, held, partitions) {}
@@ -95,6 +97,7 @@ class Upkeep {
   CacheEvictor evictor_;
   Instant next_eviction_ = Instant::never();
   ExpirySurveys expiry_surveys_;
+  FenceBounds fence_bounds_;
   FenceRemovals fence_removals_;
   Scrub scrub_;
   Comparisons comparisons_;

@@ -6,22 +6,16 @@
 
 #include <string>
 
-#include "crdt/base/reply_records.h"
+#include "crdt/base/own_keys.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
 
-inline constexpr BytesView kOwnKeys = "atoll:topology:";
+using atolldb::is_own;
+using atolldb::is_transfer_claim;
+using atolldb::kOwnKeys;
+
 inline constexpr const char* kWhyOwn = "keys that begin with atoll:topology: belong to the cluster itself";
-
-inline bool is_own(KeyView key) {
-  return (key.database() == 0 && key.starts_with(kOwnKeys)) || is_reply_record(key);
-}
-
-// An import or export that follows its source marks its target with such a key, which no cache may evict.
-inline bool is_transfer_claim(KeyView key) {
-  return key.bytes().ends_with("atoll:import:incomplete") || key.bytes().ends_with("atoll:export:incomplete");
-}
 
 // Why such a key is not to be had. Empty: it is, since the key is a user's, or `atoll topology apply` asks.
 std::string why_own(const Request& request);

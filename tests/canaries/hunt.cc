@@ -4,6 +4,7 @@
 #include <map>
 #include <stdexcept>
 
+#include "tests/crdt/key_fence_history.h"
 #include "tests/crdt/list_history.h"
 #include "tests/crdt/merge_history.h"
 #include "tests/crdt/random_history.h"
@@ -266,8 +267,9 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
     const auto wrong = sim::run_extent_history(seed);
     return wrong ? Catch{"model", *wrong} : Catch{};
   }
-  if (where == "merge model") {
-    const std::string wrong = crdt::run_merge_history(seed);
+  if (where == "merge model" || where == "fence model") {
+    const std::string wrong =
+        where == "merge model" ? crdt::run_merge_history(seed) : crdt::run_key_fence_history(seed);
     return wrong.empty() ? Catch{} : Catch{"model", wrong};
   }
   if (where == "stream model" || where == "list model") {

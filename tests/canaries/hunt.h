@@ -15,6 +15,7 @@ namespace atolldb::canaries {
 // - "caches": sim::draw_cache_swarm().
 // - "model": histories of replicas against the oracle (tests/crdt/random_history.h).
 // - "list model": histories of a list that several regions replace (tests/crdt/list_history.h).
+// - "fence model": histories of fences (tests/crdt/key_fence_history.h).
 // - "merge model": histories of concurrent scores and TTLs (tests/crdt/merge_history.h).
 // - "stream model": histories of a stream and its consumer group (tests/crdt/stream_history.h).
 // - "disk", "disk errors", "disk damage": lives of stores on virtual disks (tests/storage/lives.h).

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Only deletes leave fences, and what deletes leave behind does not crowd the entries out of a cache."""
+"""Where deletes win, only deletes leave fences. What deletes leave behind does not crowd the entries out of a cache."""
 
 import contextlib
 from http.client import HTTPConnection
@@ -56,7 +56,7 @@ class CacheLeftovers(ClusterTest):
             self.assertLess(self.http("PUT", "k" * 300, {"Idempotency-Key": str(number)}), 300)
         self.assert_keeps_new_entries()
 
-    def test_fences_are_dropped_for_long_keys_in_a_cut_but_not_for_a_flush(self) -> None:
+    def test_the_fences_of_a_flush_end_and_those_of_long_keys_are_bounded_in_a_cut(self) -> None:
         self.configure("--cache", "64KiB")
         for key in range(800):
             self.eu.call("SET", key, 1)
@@ -66,7 +66,7 @@ class CacheLeftovers(ClusterTest):
         self.cluster.cut("eu", "us")
         for key in range(200):
             self.eu.call("DEL", f"{key:2000}")
-        wait_until("fences are dropped", lambda: self.cluster.status("eu-1")["fences_dropped"] > 180)
+        wait_until("ranges have replaced most fences", lambda: self.cluster.status("eu-1")["fenced_keys"] < 20)
         self.assert_keeps_new_entries()
 
 

@@ -1,4 +1,4 @@
-// Deletes that win (rule 107 of docs/internals/replication/caches.md), on real replicas.
+// The string fences of version 0.7, which a cluster writes until it has agreed on format 17.
 #include "crdt/rows/fences.h"
 
 #include <algorithm>
@@ -8,6 +8,7 @@
 #include "crdt/base/prng.h"
 #include "crdt/replica/draft.h"
 #include "crdt/replica/fencing.h"
+#include "crdt/replica/key_fencing.h"
 #include "tests/crdt/site.h"
 
 namespace atolldb::crdt {

@@ -198,7 +198,7 @@ TEST_CASE("cleanup: heavy loads and full disks, stored data stays bounded (rules
   CHECK(run_cleanup(name, 1).value_or("") == "");
 }
 
-TEST_CASE("fences: cuts, restarts and syncs, no concurrent string undoes a delete (rule 107)", "[sim]") {
+TEST_CASE("fences: cuts, restarts and syncs, no concurrent write undoes a delete (rule 107)", "[sim]") {
   const std::string name = GENERATE(from_range(fence_runs()));
   INFO(name);
   CHECK(run_fences(name, 1).value_or("") == "");

@@ -229,7 +229,7 @@ class FeedStory {
     judge_commit(reader, crdt::minus(region::decode_feed_cursor(page.cursor)->shown, before.shown));
     if (page.reset == region::ResetCause::none) {
       if (earlier_region != reader.region) ++counts_["moves without a reset"];
-    } else if (!has_cause(reader, page, before.done)) {
+    } else if (!has_cause(reader, page, before)) {
       fail(reader, std::string("is reset needlessly: ") + to_string(page.reset));
     }
   }
@@ -244,9 +244,12 @@ class FeedStory {
            (has_fault(plan_, FaultKind::wall_clock) || (plan_.clock_jumps && !has_same_processes));
   }
 
-  bool has_cause(const Reader& reader, const region::ChangePage& page, const crdt::DotSet& done) const {
+  bool has_cause(const Reader& reader, const region::ChangePage& page,
+                 const region::FeedCursor& before) const {
     const region::ResetCause cause = page.reset;
     const Actor server = region::decode_feed_cursor(page.cursor)->node;
+    const crdt::DotSet& done = before.done;
+    const bool has_moved = server != before.node || !before.reordered.empty();
     if (cause == region::ResetCause::repaired)
       return world_.facts().may_have_repaired(server.node, reader.partition);
     if (cause == region::ResetCause::clock) return has_seen_lead_ || may_have_wrong_time();
@@ -255,7 +258,7 @@ class FeedStory {
              may_have_wrong_time();
     return cause == region::ResetCause::synced &&
            (!done.covers(world_.facts().brought_by_syncs(reader.region, reader.partition)) ||
-            has_lost_update(reader, done));
+            has_lost_update(reader, done) || (has_moved && world_.probes().count(Probe::range_fenced) > 0));
   }
 
   uint32_t count_holders(const Reader& reader, const Dot& dot) const {

@@ -15,7 +15,8 @@ void FenceOracle::note(const World& world, const Update& update, const std::vect
     entry.adds_value |= part.name == crdt::string_row() && crdt::find(part.live, update.dot) != nullptr;
     entry.drops_layers |= entry.clears || (entry.adds_value && !is_change) ||
                           (part.name == crdt::root_row(crdt::slot_in(part.name.id)) && part.live.empty());
-    entry.wins |= std::ranges::count(part.fences, update.dot, &crdt::Fence::dot) > 0;
+    for (const crdt::KeyFence& fence : part.key_fences)
+      if (fence.dot == update.dot) entry.fence = fence;
   }
   const bool has_rows_ahead = world.facts().ahead(update.machine, update.partition) ||
                               world.facts().may_have_repaired(world.node(update.machine), update.partition);
@@ -27,15 +28,22 @@ void FenceOracle::note(const World& world, const Update& update, const std::vect
 }
 
 bool FenceOracle::is_winning_delete(const Dot& dot) const {
-  return entries_.contains(dot) && entries_.at(dot).wins;
+  return entries_.contains(dot) && entries_.at(dot).fence.has_value();
 }
 
 const Update* FenceOracle::find_missed_delete(const Dot& dot, const crdt::DotSet& received) const {
   const auto writer = entries_.find(dot);
-  for (const auto& [other, entry] : entries_)
-    if (entry.wins && entry.holds() && received.contains(other) &&
-        (writer == entries_.end() || !writer->second.may_know.contains(other)))
+  for (const auto& [other, entry] : entries_) {
+    if (!entry.fence || !entry.holds() || !received.contains(other) || entry.fence->stamp <= range_stamp_)
+      continue;
+    const auto stands_for_it = [this, &missed = *entry.fence](const Dot& known) {
+      const std::optional<crdt::KeyFence>& had = entries_.at(known).fence;
+      return had && !had->is_before(missed) && had->kind == missed.kind &&
+             (had->kind != crdt::KeyFence::Kind::node_deletion || known.actor.node == missed.dot.actor.node);
+    };
+    if (writer == entries_.end() || std::ranges::none_of(writer->second.may_know, stands_for_it))
       return entry.update;
+  }
   return nullptr;
 }
 
@@ -48,9 +56,17 @@ bool FenceOracle::must_stay(const Dot& dot) const {
     // A change of a long string goes to the journal if a concurrent write replaces the string (rule 84).
     const bool replaces =
         writer->second.changes_in_place && (other.adds_value || other.clears) && other.drops_layers;
-    return ((other.wins || replaces) && !writer->second.update->seen.contains(one.first)) ||
+    return ((other.fence || replaces) && !writer->second.update->seen.contains(one.first)) ||
            ((other.adds_value || other.clears) && other.may_know.contains(dot));
   });
+}
+
+bool FenceOracle::follows_all_clears(const Dot& dot) const {
+  const auto writer = entries_.find(dot);
+  return writer != entries_.end() && writer->second.holds() &&
+         std::ranges::all_of(entries_, [&](const auto& one) {
+           return !one.second.clears || writer->second.update->seen.contains(one.first);
+         });
 }
 
 }  // namespace atolldb::sim

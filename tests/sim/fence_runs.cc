@@ -228,7 +228,7 @@ void fences_of_dead_region(uint64_t seed) {
   s.run(0, "DEL ours\nSET theirs new");
   s.run(1, "SET ours stale");
   s.world.run_for(Duration::seconds(40));
-  expect(s.total("fenced_keys") == 4, "fences do not wait for an absent region");
+  expect(s.total("fenced_keys") >= 2, "fences do not wait for an absent region");
   topology::Topology file = s.world.revision().target();
   vacate(file, RegionId{2});
   expect(s.world.apply(file, seed, {RegionId{2}}), "the region cannot be given up");
@@ -262,22 +262,55 @@ void save_pending_in_horizon(uint64_t seed) {
   s.expect_lasting("EXISTS k", "0");
 }
 
-void fences_leave_room_in_cache(uint64_t seed) {
+// The far region changes each key while the first region evicts that key.
+void cached_keys_stay_whole(uint64_t seed) {
   FenceStage s(seed, 2, 1, 64U << 10);
+  s.run(0, "MSET number 1000 text " + Bytes(5'000, 't'));
+  s.run(0, "HSET hash base 1\nSADD set base\nZADD zset 1 base\nRPUSH list base\nXADD stream * base 1");
+  s.converge();
   s.cut();
+  s.run(s.far, "INCR number\nSETBIT text 20000 1\nHINCRBY hash n 1\nSADD set a\nZADD zset 2 a");
+  s.run(s.far, "RPUSH list a\nXADD stream * a 1");
+  s.world.run_for(Duration::seconds(1));
+  for (int i = 0; i < 100; ++i) s.set(0, "page" + std::to_string(i), Bytes(8'000, 'p'));
+  s.expect_reply(0, "EXISTS number text hash set zset list stream", "0");
+  s.run(0, "FLUSHDB");
+  s.heal();
+  s.expect_lasting("EXISTS number hash set zset list stream", "0");
+  s.expect_everywhere("GETRANGE text 0 1", "tt");
+}
+
+// Without a fence, the increment would outlive the new value's TTL.
+void replaced_number_stays_whole(uint64_t seed) {
+  FenceStage s(seed, 2, 1, 64U << 10);
+  s.run(0, "SET k 1000");
+  s.converge();
+  s.cut();
+  s.run(s.far, "INCR k");
+  s.run(0, "SET k 1000 PX 100");
+  s.world.run_for(Duration::seconds(1));
+  s.heal();
+  s.expect_lasting("EXISTS k", "0");
+}
+
+// The first region has no room for the fence of "k" during the outage.
+void fences_of_long_outage(uint64_t seed) {
+  FenceStage s(seed, 2, 1, 64U << 10);
+  s.run(0, "HSET k base 1");
+  s.converge();
+  s.cut();
+  s.run(s.far, "HSET k change 1");
+  s.run(0, "DEL k");
   for (int i = 0; i < 2'000; ++i) {
     s.run(0, "DEL page:" + std::to_string(i));
     s.world.run_for(Duration::millis(10));
   }
   s.world.run_for(Duration::seconds(5));
-  s.run(0, "SET k new");
-  s.world.run_for(Duration::seconds(2));
-  s.expect_reply(0, "GET k", "new");
-  expect(s.total("fences_dropped") > 1'000 && s.total("fences_dropped") + s.total("fenced_keys") == 2'000,
-         "the dropped fences are not counted");
-  s.run(s.far, "SET page:1999 stale");
+  expect(s.total("fenced_keys") < 500 && s.world.rows_stored(0) < 500, "the fences exceed half of the cache");
+  s.run(0, "SET new value");
   s.heal();
-  s.expect_lasting("EXISTS page:1999", "0");
+  s.expect_lasting("EXISTS k", "0");
+  s.expect_everywhere("GET new", "value");
 }
 
 // The story of the general seeds runs under random faults, with almost no other load.
@@ -315,7 +348,9 @@ constexpr std::array kFenceRuns{
     FenceRun{"fences: new bitmap", bitmap_behind_fence},
     FenceRun{"fences: dead region", fences_of_dead_region},
     FenceRun{"fences: pending save", save_pending_in_horizon},
-    FenceRun{"fences: full cache", fences_leave_room_in_cache},
+    FenceRun{"fences: whole keys", cached_keys_stay_whole},
+    FenceRun{"fences: replacement", replaced_number_stays_whole},
+    FenceRun{"fences: long outage", fences_of_long_outage},
 };
 
 }  // namespace

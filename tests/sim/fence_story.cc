@@ -5,7 +5,6 @@
 #include <deque>
 
 #include "crdt/bits/extent.h"
-#include "crdt/rows/fences.h"
 #include "region/request/request_receipt.h"
 #include "tests/sim/extent_history.h"
 #include "tests/sim/fence_oracle.h"
@@ -25,6 +24,17 @@ using region::Response;
 constexpr uint8_t kSessionDatabase = 8, kCacheDatabase = 9;
 constexpr uint64_t kStoryShareBytes = 80U << 10;
 
+// In these commands, # stands for the key, and @ for the word of a write.
+struct CollectionCommands {
+  const char *add, *read;
+};
+constexpr auto kStoryCollections = std::to_array<CollectionCommands>({{"HSET # @ 1", "HKEYS #"},
+                                                                      {"HINCRBY # @ 1", "HKEYS #"},
+                                                                      {"SADD # @", "SMEMBERS #"},
+                                                                      {"ZINCRBY # 1 @", "ZRANGE # 0 -1"},
+                                                                      {"RPUSH # @", "LRANGE # 0 -1"},
+                                                                      {"XADD # * f @", "XRANGE # - +"}});
+
 class FenceStory {
  public:
   FenceStory(World& world, const Plan& plan, const Faults& faults)
@@ -35,12 +45,17 @@ class FenceStory {
     subjects_.push_back({.key = Key("g:flags", kSessionDatabase), .is_bitmap = true});
     subjects_.push_back({.key = Key("g:visit", kSessionDatabase), .may_vanish = true});
     subjects_.push_back({.key = Key("g:entry", kCacheDatabase), .may_vanish = true});
+    for (const Key& key : {Key("g:basket", kSessionDatabase), Key("g:object", kCacheDatabase)})
+      subjects_.push_back({.key = key,
+                           .may_vanish = key.database() == kCacheDatabase,
+                           .collection = &kStoryCollections.at(dice_.below(kStoryCollections.size()))});
     world_.facts().on_update = std::bind_front(&FenceStory::note, this);
     for (Subject& subject : subjects_)
       for (uint64_t bursts = 1 + dice_.below(6); bursts > 0; --bursts) plan_burst(subject);
     const uint64_t shares = world_.topology().cache_bytes_max(kCacheDatabase) / kStoryShareBytes;
     for (uint64_t i = 0; i < 40 * shares; ++i) world_.at(any_time(), [this] { fill_cache(); });
     if (dice_.chance(1, 4)) world_.at(any_time(), [this] { change_settings(); });
+    if (dice_.chance(1, 3)) world_.at(any_time(), [this] { overflow_fences(); });
     world_.at(kPlanBegins, [this] { sample(); });
   }
   FenceStory(const FenceStory&) = delete;
@@ -76,6 +91,7 @@ class FenceStory {
     Key key;
     bool is_bitmap = false;
     bool may_vanish = false;  // The key gets short TTLs, or lies in the cache.
+    const CollectionCommands* collection = nullptr;
     FenceOracle oracle = {};
     // Each acknowledged write has a word or a bit with its own number, and its candidates.
     std::map<uint32_t, std::vector<Dot>> writes = {};
@@ -103,6 +119,13 @@ class FenceStory {
   }
 
   void note(const Update& update, const crdt::Delta& delta) {
+    for (const crdt::Part& part : delta.parts)
+      for (const crdt::KeyFence& fence : part.key_fences)
+        for (Subject& subject : subjects_)
+          if (fence.is_range() && subject.key.database() == kCacheDatabase) {
+            world_.probes().hit(Probe::range_fenced);
+            subject.oracle.note_range(fence.stamp);
+          }
     for (const auto& [key, parts] : delta.sections())
       if (const auto subject = std::ranges::find(subjects_, key, &Subject::key); subject != subjects_.end()) {
         subject->oracle.note(world_, update, parts);
@@ -127,7 +150,7 @@ class FenceStory {
     if (has_weak_writes_ && (request.op == Op::set || request.op == Op::del) && dice_.chance(1, 2))
       request.w = 1;
     request.by_user = region::should_guard(request, region::Guarding::all) && dice_.chance(2, 3);
-    const std::string name = info_of(request.op).name + (" " + request.key.bytes()) + " " +
+    const std::string name = info_of(request.op).name + (" " + request.key.bytes().substr(0, 20)) + " " +
                              (request.op == Op::bitfield ? word(numbers_) : request.value.substr(0, 6)) +
                              (request.w == 1 ? " weak" : "");
     const Bytes key = request.key.bytes();
@@ -156,6 +179,8 @@ class FenceStory {
       request = {.op = Op::expire, .key = subject.key, .expiry = any_ttl(subject)};
     } else if (choice == 1) {
       request = transaction(subject, "PERSIST " + subject.key.bytes());
+    } else if (subject.collection != nullptr) {
+      request = transaction(subject, spell(subject.collection->add, subject, number));
     } else if (subject.is_bitmap) {
       request = bit_request(subject.key.bytes(), bit(number), true);
       request.key = subject.key;
@@ -167,8 +192,14 @@ class FenceStory {
         request.condition = choice == 4 ? region::Condition::absent : region::Condition::present;
       if (dice_.chance(1, 2)) request.expiry = any_ttl(subject);
     }
-    send(std::move(request),
-         [number, &subject](const Ack& response) { subject.writes[number] = response.candidates; });
+    send(std::move(request), [number, choice, &subject](const Ack& response) {
+      if (choice > 1) subject.writes[number] = response.candidates;
+    });
+  }
+
+  static Bytes spell(Bytes command, const Subject& subject, uint32_t number) {
+    if (const size_t at = command.find('@'); at != Bytes::npos) command.replace(at, 1, word(number));
+    return command.replace(command.find('#'), 1, subject.key.bytes());
   }
 
   static Request transaction(const Subject& subject, const Bytes& commands) {
@@ -186,7 +217,7 @@ class FenceStory {
     };
     if (choice < 3 && &subject == &subjects_.front() && plan_.world.by_slots) {
       send(transaction(subject, "RENAME " + name + " " + subjects_[1].key.bytes()), if_reply_is("+OK"));
-    } else if (choice == 0) {
+    } else if (choice == 0 && subject.collection == nullptr) {
       send({.op = Op::getdel, .key = subject.key}, [expect_win](const Ack& response) {
         if (response.found) expect_win(response);
       });
@@ -194,7 +225,8 @@ class FenceStory {
       send(transaction(subject, "EXPIRE " + name + " -1"), if_reply_is(":1"));
     } else if (choice == 3 && !subject.is_bitmap) {
       const uint32_t number = ++numbers_;
-      send(transaction(subject, "DEL " + name + "\r\nSET " + name + " " + word(number)),
+      const char* refill = subject.collection != nullptr ? subject.collection->add : "SET # @";
+      send(transaction(subject, "DEL " + name + "\r\n" + spell(refill, subject, number)),
            [=, &subject](const Ack& response) {
              expect_win(response);
              subject.writes[number] = response.candidates;
@@ -217,6 +249,13 @@ class FenceStory {
     if (const std::optional<uint32_t> machine = any_machine())
       client_.send(*machine, "SELECT " + std::to_string(kCacheDatabase) + "\n" + lines,
                    [](const RedisReply&) {});
+  }
+
+  // The fences of these long keys exceed four shares of a whole database, so ranges have to replace them.
+  void overflow_fences() {
+    for (int i = 0; i < 64; ++i)
+      send({.op = Op::del, .key = Key("g:" + std::to_string(i) + Bytes(12'000, '.'), kCacheDatabase)},
+           [](const Ack&) {});
   }
 
   // The cache shrinks, and the other database loses its setting. Earlier deletes must still win.
@@ -295,11 +334,15 @@ class FenceStory {
                       ", whose writer had all deletes");
   }
 
-  // A string in extents consists of the writes of many updates, and each of them has to follow the deletes.
+  // A collection or a string in extents consists of many writes, and each of them has to follow the deletes.
   void judge_content(const Subject& subject) {
     const auto value = std::make_shared<std::optional<Bytes>>();
     const auto has_read = [&] {
-      if (!*value) send({.op = Op::get, .key = subject.key}, [value](const Ack& r) { *value = r.value; });
+      if (!*value && subject.collection == nullptr)
+        send({.op = Op::get, .key = subject.key}, [value](const Ack& r) { *value = r.value; });
+      else if (!*value)
+        send(transaction(subject, spell(subject.collection->read, subject, 0)),
+             [value](const Ack& r) { *value = r.values.at(0); });
       return value->has_value();
     };
     if (!world_.run_until(has_read, kConvergenceBound, Duration::millis(50)))
@@ -308,12 +351,19 @@ class FenceStory {
     const auto lacks_delete = [&](const Dot& dot) {
       return subject.oracle.find_missed_delete(dot, had_in_end_[partition_of(subject)]) != nullptr;
     };
+    const auto must_show = [&](const Dot& dot) {
+      return subject.collection != nullptr && !subject.may_vanish && subject.oracle.follows_all_clears(dot) &&
+             had_in_end_[partition_of(subject)].contains(dot);
+    };
     for (const auto& [number, candidates] : subject.writes) {
       const bool is_shown = subject.is_bitmap ? crdt::BitField{.offset = bit(number)}.read(shown) == 1
                                               : shown.find(word(number)) != Bytes::npos;
       if (is_shown && std::ranges::all_of(candidates, lacks_delete))
         verdict_.fail(subject.key.bytes() + " contains the write " + word(number) +
                       ", whose writer lacked a delete");
+      if (!is_shown && !candidates.empty() && std::ranges::all_of(candidates, must_show))
+        verdict_.fail(subject.key.bytes() + " has lost the write " + word(number) +
+                      ", whose writer had all deletes");
     }
   }
 
@@ -330,7 +380,8 @@ class FenceStory {
       if (bytes > 0 && crdt::is_of_long_key(row_key) && long_keys.emplace(parts->prefix).second)
         bytes += crdt::size_in_fingerprint(parts->key.bytes());
       stored[parts->key.database()] += bytes;
-      if (parts->name == crdt::string_row() && crdt::is_fenced(row)) ++fenced;
+      if (parts->name == crdt::fence_row() && !crdt::decode_stored(parts->name, row).key_fences.empty())
+        ++fenced;
     });
     if (!is_intact) return;
     const auto status = nlohmann::json::parse(world_.ask(machine, Op::status));

@@ -1,8 +1,8 @@
 #pragma once
 // Clients of a database whose deletes win and of a small cache, which run beside a plan's clients and under
 // its faults (rules 106 and 107 of docs/internals/replication/caches.md). All regions write and delete the
-// same few strings, and fill the cache with keys of all types. In some runs, an operator changes the
-// settings.
+// same few strings and collections, and fill the cache with keys of all types. In some runs, an operator
+// changes the settings.
 //
 // Each acknowledged delete must win, and FenceOracle judges what the replicas show and keep. In the end, no
 // fence may remain, the cache must be within its limit, and the reported sizes must equal the stored rows.

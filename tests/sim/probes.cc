@@ -80,6 +80,8 @@ std::string_view Probes::name(Probe probe) {
       return "time of a waiting node repaired";
     case Probe::put_back:
       return "piece of a backup restored";
+    case Probe::range_fenced:
+      return "range of a cache erased";
     case Probe::fence_left:
       return "fence left by a delete";
     case Probe::commit_across_groups:

@@ -46,6 +46,7 @@ enum class Probe : uint8_t {
   machine_joined,        // a machine that had presented a token began to vote
   put_back,              // a piece of a backup was restored
   time_repaired,         // the operator acted on a node that waited for clocks
+  range_fenced,          // a coordinator replaced the fences of a range of a cache
   fence_left,            // an acknowledged delete left a fence
   key_evicted,           // a node reported evictions
   commit_across_groups,  // a transaction that wrote several groups was acknowledged

@@ -92,14 +92,19 @@ class CounterType final : public DataType {
     write_context(writer, part);
     writer.uint(part.after_add);
     write_live_total(writer, part.live);
-    write_baseline(writer, part.baseline);
+    part.key_fences.empty() ? write_baseline(writer, part.baseline) : write(writer, part.key_fences);
   }
   void read_part(Reader& reader, size_t contexts, Part& part) const override {
     read_id(reader, part.name, kActorBytes);
     read_context(reader, contexts, part);
     part.after_add = reader.uint(kDotCounterMax);
     read_live_total(reader, part.name, part.live);
-    part.baseline = read_baseline(reader);
+    if (part.name != fence_row()) {
+      part.baseline = read_baseline(reader);
+    } else {
+      part.key_fences = read_key_fences(reader);
+      if (!part.live.empty() || part.after_add != 0) reader.fail("a total among fences");
+    }
     if (!part.live.empty() && part.after_add >= part.live.front().dot.counter)
       reader.fail("an add comes behind an earlier one");
   }

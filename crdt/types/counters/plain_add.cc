@@ -31,6 +31,13 @@ bool has_only_lasting_totals(const Replica& replica, const Bytes& prefix) {
   return are_lasting;
 }
 
+// Returns whether the general path has to compare the increment with the fences of its key.
+bool concerns_fences(const Replica& replica, KeyView key, BytesView delta) {
+  DotSet seen;
+  return replica.may_have_fences(key.database()) &&
+         (!decode_head(delta, &seen) || !replica.clock().covers(seen) || replica.has_fence_row(key));
+}
+
 [[gnu::flatten]] void write_plain_total(Writer& writer, const PlainTotal& total) {
   writer.array(3);
   writer.uint(total.counter);
@@ -102,7 +109,8 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
   PlainAdd& out = *add;
   const uint64_t after_add = std::exchange(out.after_add, 0);
   out.place = replica.placement().place(out.head.key);
-  if (out.place.partition != replica.partition()) return std::nullopt;
+  if (out.place.partition != replica.partition() || concerns_fences(replica, out.head.key, delta))
+    return std::nullopt;
   const Bytes prefix = key_prefix(out.place, out.head.key);
   if (replica.dated() && !has_only_lasting_totals(replica, prefix)) return std::nullopt;
   out.row_key = row_key(prefix, total_row(out.head.dot.actor));

@@ -107,7 +107,7 @@ std::optional<TotalRow> read_total_row(BytesView row) {
   const std::optional<PlainTotal> live = has_total ? read_plain_total(reader) : std::nullopt;
   if (has_total && !live) return std::nullopt;
   const std::optional<Baseline> baseline = read_baseline(reader);
-  if (reader.rest() != kEmptyArray) return std::nullopt;
+  if (!reader.ok() || reader.rest() != kEmptyArray) return std::nullopt;
   Register shown;
   if (live) shown.count({.started = live->started, .sum = live->sum}, baseline);
   return TotalRow{live, baseline.has_value(), shown.sum};

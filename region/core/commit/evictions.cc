@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/extent_layers.h"
+#include "crdt/replica/key_fencing.h"
 #include "crdt/replica/key_state.h"
 #include "region/core/commit/cache_room.h"
 #include "region/core/operations/mutate_expiry.h"
@@ -19,17 +20,17 @@ struct Eviction {
   bool deletes_key = false;
 };
 
-// A clear has to list every incremented item, so portions of such items go first if there are very many.
+// A clear has to list every incremented item, so a single region also uses a fence if there are very many.
 Eviction evict_value(crdt::Replica& data, const Key& key, const Dot& dot, crdt::Hlc stamp) {
-  data.set_removal_limit(kEvictedRowsMax);
+  if (data.origin().fences_replacements(key) && crdt::is_divisible({data, key}) &&
+      crdt::KeyState(data, key, crdt::KeyState::to_describe).holds_any_value() &&
+      !canary("eviction_not_fenced"))
+    return {crdt::evict_by_fence(data, key, dot), true};
+  data.set_removal_limit(data.origin().has_key_fences ? kEvictedRowsMax : SIZE_MAX);
   Result<crdt::Mutation> removal = data.del(key, dot, stamp);
   data.set_removal_limit();
-  if (!removal && crdt::asks_for_portions(removal.error())) {
-    const crdt::KeyState state(data, key, crdt::KeyState::to_read);
-    for (const crdt::RowTag tag : {crdt::RowTag::field, crdt::RowTag::scored})
-      if (auto portion = state.remove_counters(tag, kEvictedRowsOfPortion, dot)) return {std::move(portion)};
-    removal = data.del(key, dot, stamp);
-  }
+  if (!removal && crdt::asks_for_portions(removal.error()))
+    return {crdt::evict_by_fence(data, key, dot), true};
   if (!removal || !removal->delta) return {};
   give_deadline(data, {.op = Op::del, .key = key}, stamp, *removal);
   return {std::move(removal->delta), true};

@@ -13,6 +13,7 @@
 #include "crdt/replica/extent_layers.h"
 #include "crdt/replica/fencing.h"
 #include "crdt/replica/journal.h"
+#include "crdt/replica/key_fencing.h"
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/types/zsets/zsets.h"
@@ -115,6 +116,21 @@ std::vector<crdt::Unheard> unheard_periods(const NodeState& node, const Partitio
     periods.push_back({partition.remote.covered_of(region).wall_ms(),
                        partition.data().time() - static_cast<uint64_t>(down.as_millis())});
   return periods;
+}
+
+// Returns whether a SET of a cache overwrites a number, and therefore has to leave a fence.
+bool replaces_cached_number(const NodeState& node, const crdt::Replica& data, KeyView key) {
+  return node.topology.cache_bytes_max(key.database()) > 0 && node.has_other_regions() &&
+         crdt::is_divisible({data, key});
+}
+
+// A delete has to free space on a disk that fences have filled. Text and absent keys cannot tear, so their
+// deletes go without a fence then. Returns how many fences are omitted.
+size_t omit_fences_of_text(const crdt::Replica& data, KeyView key, std::vector<crdt::Part>& parts) {
+  const auto string = std::ranges::find(parts, crdt::FenceCause::deletion, &crdt::Part::leaves_fence);
+  if (string == parts.end() || crdt::is_divisible({data, key})) return 0;
+  string->leaves_fence = crdt::FenceCause::none;
+  return 1;
 }
 
 // Each fold writes the reach of its layer.
@@ -242,6 +258,9 @@ bool WritePath::try_plain_set(Write& write) {
     reads_.answer(request, write.to, write.deadline, {});
     return true;
   }
+  if (set->place.before && !term_.node.topology.databases.empty() &&
+      replaces_cached_number(term_.node, term_.partition.data(), request.key))
+    return false;
   const SetHints hints{.over = set->place.before ? Append::Over::string : Append::Over::nothing,
                        .replaced = set->place.before.value_or(crdt::RowDigest()),
                        .forward = sender_has_value(term_.node, request, write.to) ? &write.to : nullptr,
@@ -275,7 +294,9 @@ bool WritePath::try_plain_add(Write& write) {
   Response response{.found = true, .value = std::to_string(sum)};
   const Bytes receipt = is_guarded(request) ? Receipts::short_receipt(request, response.value) : Bytes();
   // An election recognizes rivals by their contexts (rule 12), and other regions order by them (rule 48).
-  const bool has_context = is_guarded(request) || term_.node.topology.placement.by_slots;
+  // The context also shows that the writer has had the key's forgotten fences (rule 107).
+  const bool has_context = is_guarded(request) || term_.node.topology.placement.by_slots ||
+                           term_.partition.data().fences().latest_stamp(request.key.database()) != 0;
   const crdt::DotSet* context = has_context ? &term_.partition.data().clock() : nullptr;
   const Bytes delta = crdt::counters::encode(*add, context, term_.node.compatibility.dot_form());
   const Entry entry{write.stamp, receipt.empty() ? write.request_id : BytesView(receipt), delta};
@@ -399,6 +420,30 @@ void WritePath::answer_after(const Dot& update, PendingAnswer&& answer) {
   answers_.add(std::move(answer));
 }
 
+// Until the cluster has agreed on format 17, a delete leaves a string fence. Such fences are carried until
+// `passed_strings` has their dots.
+void WritePath::add_fences(crdt::Delta& delta, const crdt::DotSet& passed_strings) {
+  constexpr uint64_t kFenceBytesOfFullDisk = 1U << 20;  // Fewer fences take no space that matters.
+  const NodeState& node = term_.node;
+  const crdt::Replica& data = term_.partition.data();
+  const uint8_t database = delta.key.database();
+  const bool is_marked =
+      delta.any_part([](const crdt::Part& part) { return part.leaves_fence != crdt::FenceCause::none; });
+  const bool has_had_fences = data.fences().latest_stamp(database) != 0;
+  // A fence that another node has written proves the agreement.
+  const bool fences_keys = has_had_fences || (is_marked && node.compatibility.allows(Feature::key_fences));
+  if (fences_keys && is_marked && has_full_replica(node, term_.partition.id) &&
+      node.held.fences.bytes() > kFenceBytesOfFullDisk) {
+    uint64_t& omitted = term_.work.counted.fences_dropped[database];
+    omitted += omit_fences_of_text(data, delta.key, delta.parts);
+    for (crdt::Section& section : delta.more)
+      omitted += omit_fences_of_text(data, section.key, section.parts);
+  }
+  if (fences_keys) crdt::carry_key_fences(data, node.topology.cache_bytes_max(database) > 0, delta);
+  if (is_marked || node.held.fences.scopes().contains({term_.partition.id, database}))
+    crdt::carry_fences(data, passed_strings, delta);
+}
+
 // Adds the updates that must be applied before this one, and keeps the key's conflict journal within bounds.
 Result<Bytes> WritePath::encode(crdt::Delta& delta, const crdt::DotSet& passed_fences) {
   const NodeState& node = term_.node;
@@ -420,9 +465,7 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta, const crdt::DotSet& passed_f
     crdt::zsets::give_bound(delta, crdt::ScoreBound::none);
   if (!node.compatibility.allows(Feature::kept_ttls)) crdt::unmark_ttls(delta);
   if (Status fits = check_value_share(node, partition.data(), delta); !fits) return fits.error();
-  if (node.held.fences.scopes().contains({partition.id, delta.key.database()}) ||
-      delta.any_part(&crdt::Part::leaves_fence))
-    crdt::carry_fences(partition.data(), passed_fences, delta);
+  add_fences(delta, passed_fences);
   for (const auto& [key, parts] : delta.sections())
     if (const auto* before = partition.backlog.prune_journalled(key); before != nullptr && !parts.empty())
       delta.after.join(*before);
@@ -542,6 +585,18 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
     return stamp.wall_ms() + kSoonMs;
   ++term_.work.counted.expired;
   return found.has_more || found.has_marked_layers ? covered_ms : found.next_ms;
+}
+
+bool WritePath::fence_range(KeyView key, uint8_t shift,
+                            const std::function<bool(const crdt::Delta&)>& must_wait) {
+  if (!term_.may_enter()) return false;
+  const crdt::Hlc stamp = term_.next_stamp();
+  const Dot dot = term_.next_dot();
+  term_.partition.data().set_time(stamp.wall_ms());
+  crdt::Delta update = crdt::fence_range(term_.partition.data(), key, shift, dot);
+  if (must_wait(update)) return false;
+  const auto bytes = encode(update);
+  return bytes && committer_.commit({key, dot, {stamp, {}, *bytes}, &update, false}) == Merged::merged;
 }
 
 // A sibling can also be hidden because it has overtaken the removal of its fence. That removal has arrived

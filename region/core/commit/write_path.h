@@ -36,6 +36,9 @@ class WritePath {
   // Folds or collects a portion of the key's marked layers (rule 84). Returns whether more can be done at
   // once. Like an update of another region, this work may pass the key's pending writes.
   bool collect_layers(KeyView key, uint64_t covered_ms);
+  // Erases the range of keys around `key`, unless the update `must_wait`. Returns whether the range is
+  // erased.
+  bool fence_range(KeyView key, uint8_t shift, const std::function<bool(const crdt::Delta&)>& must_wait);
   // Removes the fences of the key's stored string row that a horizon has passed, or all of them if
   // `is_forced`. Does nothing if the removal has to wait.
   void remove_fences(KeyView key, const crdt::Row& string, bool is_forced);
@@ -71,6 +74,7 @@ class WritePath {
   };
 
   Result<Bytes> encode(crdt::Delta& delta, const crdt::DotSet& passed_fences);
+  void add_fences(crdt::Delta& delta, const crdt::DotSet& passed_strings);
   bool answer_by_id(const Request& request, const ReplyTo& to, Instant deadline, BytesView request_id);
   void answer_inquiry(const Request& inquiry, const ReplyTo& to, Instant deadline);
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);

@@ -65,6 +65,12 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Removes the values of the key that had expired by `covered_ms`. Returns when to look at the key again, or
   // crdt::kNever. Requires: active().
   uint64_t remove_expired(KeyView key, uint64_t covered_ms);
+  // See WritePath::fence_range(). Requires: active().
+  bool fence_range(KeyView key, uint8_t shift) {
+    return !is_in_use(key) && writes_.fence_range(key, shift, [this](const crdt::Delta& update) {
+      return scheduler_.waits().locks().erases_locked_keys(update);
+    });
+  }
   // See WritePath::remove_fences(). Requires: active().
   void remove_fences(KeyView key, const crdt::Row& string, bool is_forced) {
     if (!is_in_use(key)) writes_.remove_fences(key, string, is_forced);

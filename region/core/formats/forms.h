@@ -88,6 +88,7 @@ enum class Feature : uint8_t {
   // Version 0.8
   health = 17,           // Heartbeats carry the health of their sender (rule 109).
   node_watermarks = 17,  // Watermarks for sessions are raised once per node, and are logged (rule 110).
+  key_fences = 17,       // A fence removes a whole key of any type, or a range of keys (rule 107).
   slow_links = 17,       // Nodes report lasting delays, and a slow node hands its partitions over (rule 20).
   volatile_caches = 17,  // A cache can spare its keys without a TTL (rule 106).
   passed_uses = 17,      // Followers tell coordinators which keys of caches they have read (rule 106).

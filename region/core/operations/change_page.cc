@@ -87,6 +87,7 @@ class ChangeWalk {
       ChangeEntries entries(block->entries);
       while (const ChangeEntry* entry = entries.next()) {
         if (entry->fold && has_seen_strays(*entry->fold)) return ResetCause::synced;
+        if (may_lack_erased_keys(*entry)) return ResetCause::synced;
         if (!cursor_.done.contains(entry->dot) && !report(*entry)) return ResetCause::none;
       }
       if (!minds_gaps) cursor_.done.join(block->clock);
@@ -116,6 +117,12 @@ class ChangeWalk {
   bool has_seen_strays(const crdt::Fold& fold) const {
     return !crdt::strays_of(cursor_.done, fold).empty() ||
            !crdt::strays_of(cursor_.interrupted, fold).empty();
+  }
+
+  // The reader's previous replica may have shown keys of the range that this replica has never stored.
+  bool may_lack_erased_keys(const ChangeEntry& entry) const {
+    return !entry.keys.empty() && entry.keys.front().key == KeyView(kErasedRangeMark) &&
+           cursor_.reordered.contains(entry.dot) && !cursor_.done.contains(entry.dot);
   }
 
   crdt::Type form_of(const crdt::KeyState& key) const {

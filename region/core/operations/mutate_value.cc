@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "crdt/base/printable.h"
-#include "crdt/replica/fencing.h"
+#include "crdt/replica/key_fencing.h"
 #include "crdt/replica/key_state.h"
 #include "crdt/rows/totals.h"
 #include "crdt/types/sets/sets.h"
@@ -63,7 +63,7 @@ Result<crdt::Mutation> call_write_handler(crdt::Replica& data, const Request& re
   return call_handler<OpSite::value, OpEffect::write>(request.op, unknown, data, request, dot, stamp);
 }
 
-// Returns whether the write is a delete that has to win against concurrent strings (rule 107). A DEL of an
+// Returns whether the write is a delete that has to win against concurrent writes (rule 107). A DEL of an
 // absent key counts, because another region may be filling the key.
 bool needs_fence(const crdt::Replica& data, const Request& request, crdt::Hlc stamp,
                  const crdt::Mutation& mutation) {
@@ -81,6 +81,23 @@ bool needs_fence(const crdt::Replica& data, const Request& request, crdt::Hlc st
   const bool may_delete = request.op == Op::getdel || request.op == Op::getex || request.op == Op::expire;
   return may_delete && mutation.delta && mutation.delta->parts.front().name == crdt::header_row();
 }
+
+// A cache that spares keys without a TTL may hold tag sets. If a fence dropped a concurrent SADD, later
+// invalidations would miss that member's page.
+bool is_spared_collection(const crdt::Replica& data, KeyView name) {
+  if (((data.origin().volatile_databases >> name.database()) & 1) == 0) return false;
+  const crdt::KeyState key(data, name, crdt::KeyState::to_describe);
+  return key.type() != crdt::Type::none && key.type() != crdt::Type::string && key.deadline() == crdt::kNever;
+}
+
+// A SET NX replaces nothing, so the rate limiters of two regions can both open the same window.
+void fence_if_replaced(const crdt::Replica& data, const Request& request, crdt::Mutation& mutation) {
+  if (!mutation.delta || !data.origin().fences_replacements(request.key) || is_own(request.key)) return;
+  const bool replaces = request.op == Op::del ? arg::BeforeRewrite::of(request)
+                                              : has_trait(request.op, op_table::kResetsTtl) &&
+                                                    request.condition != Condition::absent;
+  if (replaces && !is_spared_collection(data, request.key)) crdt::fence_replacement(data, mutation.update());
+}
 }  // namespace
 
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
@@ -91,8 +108,10 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
     name_key_in(error.message, request.key.bytes());
     mutation = std::move(error);
   }
-  if (mutation && needs_fence(data, request, stamp, *mutation))
+  if (mutation && needs_fence(data, request, stamp, *mutation) && !is_spared_collection(data, request.key))
     crdt::ask_for_fence(data, request.key, dot, *mutation);
+  else if (mutation)
+    fence_if_replaced(data, request, *mutation);
   return mutation;
 }
 
@@ -102,9 +121,13 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
   partition.data().set_origin(origin_of(node));
   // Here the delta of a large set may omit parts to save memory. mutate_value() does not allow that, because
   // scripts and transactions use it too, and their KeyDraft needs all parts.
-  if (request.op == Op::sreplace && !has_condition(request))
-    return crdt::sets::replace(partition.data(), request.key, {request.args.begin(), request.args.end()}, dot,
-                               stamp, node.clears.merged_at_once_max);
+  if (request.op == Op::sreplace && !has_condition(request)) {
+    auto mutation =
+        crdt::sets::replace(partition.data(), request.key, {request.args.begin(), request.args.end()}, dot,
+                            stamp, node.clears.merged_at_once_max);
+    if (mutation) fence_if_replaced(partition.data(), request, *mutation);
+    return mutation;
+  }
   const auto of_value = [&] { return mutate_value(partition.data(), request, dot, stamp); };
   if (request.op == Op::set_context &&
       (arg::JournalLaterValues::of(request) || arg::JournalWinner::of(request)) &&

@@ -91,10 +91,12 @@ void Horizons::finish() {
   if (canary("fence_needs_no_horizon")) {
     term_.horizon = term_.partition.commits.committed();
     term_.horizon_at = term_.now();
+    term_.partition.data().note_passed_fences(term_.horizon);
+    term_.partition.note_horizon(term_.horizon, {}, term_.horizon);
   }
   const auto has_answered = [](const auto& one) { return one.second; };
   if (!std::ranges::all_of(round_->answered, has_answered)) return;
-  const Horizon found = round_->found;
+  Horizon found = round_->found;
   if (!term_.partition.note_horizon(found.seen, found.issued, term_.partition.commits.committed())) return;
   if (round_->lets_totals_fold) term_.partition.data().note_stable_floors(crdt::floors_of(found.seen));
   const bool has_all_nodes = round_->began_with_all_nodes && !term_.node.revision.excludes_nodes();
@@ -103,6 +105,10 @@ void Horizons::finish() {
   if (has_all_nodes || canary("fence_ignores_excluded_node")) {
     term_.horizon = found.seen;
     term_.horizon_at = term_.now();
+    found.ends_fences = !term_.partition.data().fences().empty();
+    // A committed conditional write may still have to be merged.
+    if (found.ends_fences && term_.partition.data().clock().covers(found.issued))
+      term_.partition.data().note_passed_fences(found.seen);
   }
   term_.partition.retire_given_up(found.revision, found.issued);
   for (const Follower& follower : term_.quorum.followers())

@@ -121,6 +121,7 @@ Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record
   const bool brings_updates = !partition.data().clock().covers(staging.clock());
   const crdt::Digest before = partition.data().digest();
   const uint64_t changes = partition.data().synced_changes();
+  const uint64_t ranges = partition.data().ranges_merged();
   const bool is_sweeping = !partition.data().sweeps().empty();
   const auto received = partition.data().receive(
       record.cursor.substr(1), {Bytes(record.units), more ? Bytes(record.next.substr(1)) : Bytes()}, true);
@@ -132,7 +133,8 @@ Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record
   held_.rows.drain(batch);
   partition.conflicts.begin_again(~staging.difference().equal, batch);
   const bool has_only_swept = is_sweeping && partition.data().synced_changes() == changes;
-  if (!brings_updates && !has_only_swept && partition.data().digest() != before)
+  const bool has_erased_range = partition.data().ranges_merged() != ranges;
+  if (!brings_updates && (has_erased_range || (!has_only_swept && partition.data().digest() != before)))
     partition.changes.note_repair(node_.data_time_ms());
   if (*received) partition.recount();
   return ok();

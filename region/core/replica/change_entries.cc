@@ -39,6 +39,7 @@ uint64_t reaches_other_items_from(const crdt::Part& part, const std::vector<crdt
 
 // Returns whether the part changes only extents, the head or the TTL of a string.
 bool changes_string_in_place(const crdt::Part& part) {
+  if (!part.key_fences.empty()) return false;
   if (part.name.tag != crdt::RowTag::string)
     return part.name.tag == crdt::RowTag::extent || part.name.tag == crdt::RowTag::journal ||
            (part.name.tag == crdt::RowTag::total && part.live.empty());

@@ -12,6 +12,10 @@ namespace atolldb::region {
 // The keys of an update with more rows are reported whole, so that its entry stays small.
 inline constexpr size_t kNamedRowsMax = 5'000;
 
+// An entry whose update has erased a range of a cache begins with this key, which no reader is shown. The
+// keys that the replica had in the range follow. Another replica may have had other keys there.
+inline constexpr BytesView kErasedRangeMark = "atoll:topology:erased-range";
+
 // Describes the changes that an update has made to one key. The views borrow from the block.
 struct KeyOfChange {
   KeyView key;

@@ -5,6 +5,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/encoding/fields.h"
+#include "crdt/replica/key_fencing.h"
 #include "region/core/replica/change_entries.h"
 
 namespace atolldb::region {
@@ -63,8 +64,16 @@ void ChangeIndex::add_merged(const Dot& dot, KeyView key, crdt::Hlc stamp, stora
 }
 
 void ChangeIndex::add_before_merge(const crdt::Delta& delta, crdt::Hlc stamp) {
-  begin_entry(delta.dot(), delta.fold ? 0 : 1 + delta.more.size(), stamp);
-  if (delta.fold) return add_fold(*delta.fold);
+  if (delta.fold) {
+    begin_entry(delta.dot(), 0, stamp);
+    return add_fold(*delta.fold);
+  }
+  const std::optional<std::vector<Key>> erased = crdt::keys_in_erased_ranges(data_, delta);
+  begin_entry(delta.dot(), (erased ? 1 + erased->size() : 0) + 1 + delta.more.size(), stamp);
+  if (erased) {
+    append_whole_key(state_.open, KeyView(kErasedRangeMark));
+    for (const Key& key : *erased) append_whole_key(state_.open, key);
+  }
   const bool is_large = delta.rows() > kNamedRowsMax;
   for (const crdt::SectionView& section : delta.sections()) {
     if (is_large || delta.omitted > 0)

@@ -9,6 +9,7 @@
 #include "crdt/deltas/context_codec.h"
 #include "crdt/replica/conflicts.h"
 #include "crdt/replica/extent_losses.h"
+#include "crdt/replica/key_fencing.h"
 #include "crdt/types/fields.h"
 #include "crdt/types/plain_items.h"
 #include "crdt/types/strings/strings.h"
@@ -185,7 +186,8 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& s
   if (std::ranges::any_of(section.parts, is_record)) look(crdt::journal_place());
   for (const crdt::Part& part : section.parts)
     if (crdt::is_item_with_value(part.name.tag) && part.name.tag != crdt::RowTag::extent) look(part.name);
-  if (watched && clears_items(section)) look_at_others(at, section, batch);
+  if (watched && (clears_items(section) || crdt::find_fence_part(section.parts) != nullptr))
+    look_at_others(at, section, batch);
   return out;
 }
 

@@ -80,6 +80,7 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       staging(journal.store, id_in) {
   data_.read_time().keep_expired_if([&node] { return node.compatibility.allows(Feature::safe_expiry); });
   data_.read_time().follow_lead(node.peers.time().lead);
+  data_.follow_settings([&node] { return node.topology.fenced_databases(); });
   changes.configure(node.topology);
 }
 

@@ -82,6 +82,10 @@ class KeyClaims {
   bool any_in_group_of(KeyView key, const Test& test) const {
     return any_of(listed_, key, test);
   }
+  template <typename Test>
+  bool any(const Test& test) const {
+    return std::ranges::any_of(listed_, [&](const KeyClaim* claim) { return test(*claim); });
+  }
   bool has_prepared_before(uint64_t ticket) const {
     return std::ranges::any_of(listed_, [ticket](const KeyClaim* claim) {
       return claim->state() == KeyClaim::State::prepared && claim->ticket < ticket;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/key_fencing.h"
 #include "region/request/request_commit.h"
 #include "region/request/request_list.h"
 
@@ -295,6 +296,16 @@ void KeyLocks::keep_until_applied(std::unique_ptr<KeyClaim> claim, const Dot& up
   pending_.push_back(std::move(claim));
 }
 
+bool KeyLocks::erases_locked_keys(const crdt::Delta& update) const {
+  return crdt::erases_range(partition_.data(), update, [&](const crdt::KeyTest& is_in_range) {
+    return claims.any([&](const KeyClaim& claim) {
+      return (claim.state() == KeyClaim::State::running || claim.state() == KeyClaim::State::held) &&
+             claim.home().database() == update.key.database() &&
+             (claim.is_whole() || std::ranges::any_of(claim.keys(), is_in_range));
+    });
+  });
+}
+
 bool KeyLocks::defers_arrival(const crdt::Delta& update) {
   if (claims.empty() && arrivals_.empty()) return false;
   // A prepared update is complete, so it merges with this update as a concurrent write does.
@@ -303,7 +314,7 @@ bool KeyLocks::defers_arrival(const crdt::Delta& update) {
       claim.has_met_arrival = claim.has_met_arrival || claim.state() == KeyClaim::State::prepared;
       return false;
     });
-  const bool is_taken = update.any_key([this](const Key& key) {
+  const bool is_taken = erases_locked_keys(update) || update.any_key([this](const Key& key) {
     return (is_in_transaction(key) && !canary("arrival_enters_busy_key")) || is_held(key);
   });
   const Placement& placement = node_.topology.placement;

@@ -145,6 +145,8 @@ class KeyLocks {
   // Returns true if an update from another node must wait, because a transaction is using one of its keys.
   // All its keys are then kept free for a while, so that the update's retry can succeed.
   bool defers_arrival(const crdt::Delta& update);
+  // Returns whether the update would erase a range with keys that a script or transaction is using.
+  bool erases_locked_keys(const crdt::Delta& update) const;
   // Returns false if defers_arrival() would let an update of this key pass, and would change nothing.
   bool concerns_arrival(KeyView key) const;
   // Ends the locks that expire by `due`, and appends their keys to `released`.

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/big_endian.h"
-#include "crdt/rows/row_key.h"
+#include "crdt/rows/rows.h"
 
 namespace atolldb::region {
 
@@ -83,6 +83,18 @@ void FenceIndex::reload(PartitionId partition) {
 FenceIndex::Tally FenceIndex::tally(PartitionId partition, uint8_t database) const {
   const auto at = scopes_.find({partition, database});
   return at == scopes_.end() ? Tally() : at->second;
+}
+
+uint64_t FenceIndex::bytes() const {
+  uint64_t sum = 0;
+  for (const auto& [scope, one] : scopes_) sum += one.bytes;
+  return sum;
+}
+
+Bytes FenceIndex::name_before(Scope scope, uint64_t hash) {
+  Bytes name = fences_begin(scope.first, scope.second, crdt::Rows::kKeyFenceTime);
+  append_big_endian(name, hash);
+  return name;
 }
 
 std::vector<FenceIndex::Entry> FenceIndex::read(Scope scope, BytesView after, size_t entries_max) {

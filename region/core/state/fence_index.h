@@ -1,8 +1,9 @@
 #pragma once
 // Lists the keys that have fences, oldest first (rule 107 of docs/internals/replication/caches.md).
 //
-// Invariant: each row with fences has an entry at the time of its oldest fence. Further entries remain if
-// rows are erased or replaced without a merge. FenceRemovals erases those.
+// Invariant: each fence row with fences has an entry at Rows::kKeyFenceTime, so those entries are in the
+// order of their hashes. Each string row with fences has an entry at the time of its oldest fence. Further
+// entries remain if rows are erased or replaced without a merge. FenceRemovals erases those.
 //
 // Meta keys: 'g' partition 2 | database 1 | seconds 4 | hash, database, length and key, as in row keys.
 
@@ -40,8 +41,11 @@ class FenceIndex {
   // A scope is missing only if none of its rows has a fence.
   const std::map<Scope, Tally>& scopes() const { return scopes_; }
   Tally tally(PartitionId partition, uint8_t database) const;
+  uint64_t bytes() const;                    // This is the size of all fences of the node.
   uint64_t added() const { return added_; }  // This counts the new entries since the process began.
 
+  // Returns a name that lies before the entries of fence rows whose hashes are at least `hash`.
+  static Bytes name_before(Scope scope, uint64_t hash);
   // Returns the entries behind the name `after`. If `after` is empty, the call also updates scopes().
   std::vector<Entry> read(Scope scope, BytesView after, size_t entries_max);
 

@@ -15,7 +15,7 @@ void DatabaseChoice::add_options(CLI::App& command) {
       ->allow_extra_args(false);
   command
       .add_option("--deletes-win", deletes_win,
-                  "Let no concurrent write of a string undo a delete in this database (repeatable)")
+                  "Let no concurrent write undo a delete in this database (repeatable)")
       ->type_name("N")
       ->delimiter(',')
       ->allow_extra_args(false);

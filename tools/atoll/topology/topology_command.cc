@@ -345,7 +345,7 @@ void register_database(CLI::App& parent, Globals& globals) {
                   "cache has allkeys")
       ->type_name("POLICY");
   command.add_flag("--deletes-win", options->deletes_win,
-                   "Let no concurrent write of a string undo a delete, as web sessions need; without "
+                   "Let no concurrent write undo a delete, as web sessions need; without "
                    "--cache, evict nothing");
   command.add_flag("--plain", options->plain, "Remove the database's setting")
       ->excludes("--cache", "--evict", "--deletes-win");
