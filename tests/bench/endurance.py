@@ -6,7 +6,8 @@
 
 The regions have three nodes each, and are 40 ms apart. They take the mixture of endurance_loads.py at 70 % of their
 capacity, which the benchmark measures first. A continuous backup runs in us. Each quarter of the run has a burst at
-full speed, a time in which the link into us is throttled, and a crash and restart of ap-3.
+full speed, a time in which the link into us is throttled, and a crash and restart of ap-3. Afterwards, a new cluster
+has a long outage (endurance_outage.py).
 
 The benchmark writes samples.jsonl and endurance.svg, and prints a verdict for each series (endurance_verdict.py).
 It fails if a series keeps growing, if transfers between accounts change their total, if healthy links lag by more
@@ -29,7 +30,8 @@ import time
 from pathlib import Path
 from typing import Iterator
 
-from endurance_loads import DATABASE_SETTINGS, next_pipeline
+from endurance_loads import CACHE_MIB, DATABASE_SETTINGS, next_pipeline
+from endurance_outage import measure_outage
 from endurance_plot import plot
 from endurance_sampler import MIB, Sampler
 from endurance_verdict import CYCLES, PHASES, Run, judge
@@ -200,6 +202,9 @@ def main() -> int:
         options.out.mkdir(parents=True, exist_ok=True)
         gc.set_threshold(100_000)  # Frequent collections of the probe's history would show as latency.
         measure(options.build, 60 * options.minutes, options.rate, options.out)
+        with open(samples, "a") as file:
+            for record in measure_outage(options.build, CACHE_MIB):
+                print(json.dumps({"t": 60 * options.minutes, **record}), file=file)
     run = Run.load(samples)
     verdicts = judge(run)
     for name, verdict in verdicts.items():

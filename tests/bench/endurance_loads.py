@@ -14,7 +14,9 @@ from servers import Client
 
 command = Client.encode
 CACHE_DATABASE, LOGIN_DATABASE = 2, 3
-DATABASE_SETTINGS = {CACHE_DATABASE: ["--cache", "16MiB"], LOGIN_DATABASE: ["--deletes-win"]}
+CACHE_MIB, MONTH = 16, 30 * 86_400
+OBJECT_BYTES = 900  # One pipeline of cached_objects() adds at least this much to the cache.
+DATABASE_SETTINGS = {CACHE_DATABASE: ["--cache", f"{CACHE_MIB}MiB"], LOGIN_DATABASE: ["--deletes-win"]}
 
 
 def short_lived_keys(region: str) -> list[bytes]:
@@ -63,6 +65,14 @@ def cached_fragments(_: str) -> list[bytes]:
             *(command("DEL", key) for key in keys[14:])]
 
 
+def cached_objects(_: str) -> list[bytes]:
+    """A hash and a counter with TTLs of 30 days. Their evictions leave fences."""
+    number = getrandbits(48)
+    return [command("HSET", f"product:{number}", "name", random_value(300), "text", random_value(400)),
+            command("HINCRBY", f"product:{number}", "views", 1), command("EXPIRE", f"product:{number}", MONTH),
+            command("INCRBY", f"stock:{number}", 1000), command("EXPIRE", f"stock:{number}", MONTH)]
+
+
 def logins(_: str) -> list[bytes]:
     """Two of five visitors log out. No key is used again, so no later write removes the fence of a logout."""
     keys = [f"login:{getrandbits(64)}" for _ in range(5)]
@@ -88,7 +98,8 @@ class Load(NamedTuple):
 
 LOADS = [Load(short_lived_keys, 20), Load(sessions, 30), Load(counters, 10), Load(collections, 10),
          Load(collections, 5, database=1), Load(deletes, 10), Load(conflicts, 15),
-         Load(cached_fragments, 20, CACHE_DATABASE), Load(logins, 10, LOGIN_DATABASE), Load(transfers, 10)]
+         Load(cached_fragments, 20, CACHE_DATABASE), Load(cached_objects, 10, CACHE_DATABASE),
+         Load(logins, 10, LOGIN_DATABASE), Load(transfers, 10)]
 DATABASES = sorted({load.database for load in LOADS})
 LOTS = [load for load in LOADS for _ in range(load.weight)]
 

@@ -6,7 +6,7 @@ from typing import Callable, Optional
 from xml.etree import ElementTree
 
 from endurance_plot import plot
-from endurance_verdict import SERIES, Run, judge
+from endurance_verdict import SERIES, TURNOVERS, Run, judge
 
 Curve = Callable[[int], Optional[float]]
 
@@ -22,6 +22,8 @@ def run_with(**curves: Curve) -> Run:
               "reported_lag": curves.get("lag", throttled_lag), **curves}
     samples = [{"t": t, "link": "eu to us", **{name: at(t) for name, at in curves.items() if at(t) is not None}}
                for t in range(1200)]
+    samples += [{"t": 1200, "turnover": n, "outage_failed": 0, "outage_disk": min(10 * n, 70), "outage_rows": 5000}
+                for n in range(1, TURNOVERS + 1)]
     return Run([{"seconds": 1200, "rate": 1000, "version": "atoll <test>"}, *samples, {"t": 1200, "finished": True}])
 
 
@@ -77,6 +79,14 @@ class Verdicts(unittest.TestCase):
     def test_one_wrong_total_or_missing_audits_fail(self) -> None:
         self.assert_fails(run_with(imbalance=lambda t: 7 if t == 10 else 0), "transfers")
         self.assert_fails(run_with(imbalance=lambda t: 0 if t < 900 else None), "transfers")
+
+    def test_an_outage_fails_if_the_disk_or_the_rows_grow_or_a_write_fails(self) -> None:
+        for name, step in ("outage_disk", 10), ("outage_rows", 500), ("outage_failed", 1):
+            run = run_with()
+            for sample in run.samples:
+                if "turnover" in sample:
+                    sample[name] += step * sample["turnover"]
+            self.assert_fails(run, "outage")
 
     def test_a_run_that_ends_early_or_loses_its_backup_fails(self) -> None:
         run = run_with()

@@ -16,6 +16,7 @@ CYCLES = 4
 PHASES = {"burst": (0.10, 0.25), "throttle": (0.40, 0.50), "restart": (0.80, 0.83)}
 HEALTHY_LAG_SECONDS_MAX = 3.0
 LAG_ERROR_SECONDS_MAX, LAG_ERROR_SHARE_MAX = 2.0, 0.2
+TURNOVERS, OUTAGE_GROWTH_MAX = 20, 1.25
 FAILED_SHARE_MAX, STEADY_RATE_SHARE_MIN = 0.01, 0.8
 
 Points = list[tuple[float, float]]
@@ -149,6 +150,20 @@ def judge_transfers(run: Run) -> Verdict:
                    (f"; the first is off by {wrong[0]}" if wrong else ""))
 
 
+def judge_outage(samples: Iterable[dict[str, Any]]) -> Verdict:
+    """Compares the last quarter of the turnovers with the second. Whatever grows with the outage doubles in between."""
+    records = [sample for sample in samples if "turnover" in sample]
+    if len(records) != TURNOVERS:
+        return NO_SAMPLES
+    quarter, failed = TURNOVERS // 4, sum(record["outage_failed"] for record in records)
+    disk, rows = ([max(record[name] for record in records[first:first + quarter])
+                   for first in range(0, TURNOVERS, quarter)] for name in ("outage_disk", "outage_rows"))
+    grows = any(largest[-1] > OUTAGE_GROWTH_MAX * largest[1] for largest in (disk, rows))
+    return Verdict(not grows and failed == 0, "{}; the quarters reach {} MiB and {} rows, and {} writes fail".format(
+        "keeps growing" if grows else "levels off", *(" / ".join(map(number_text, one)) for one in (disk, rows)),
+        failed))
+
+
 def judge_completion(run: Run) -> Verdict:
     problems = [sample["problem"] for sample in run.samples if "problem" in sample]
     if not any("finished" in sample for sample in run.samples):
@@ -159,4 +174,4 @@ def judge_completion(run: Run) -> Verdict:
 def judge(run: Run) -> dict[str, Verdict]:
     return {**{name: judge_growth(run, name) for name in SERIES}, "healthy_lag": judge_healthy_lag(run),
             "lag_accuracy": judge_reported_lag(run), "commands": judge_load(run), "transfers": judge_transfers(run),
-            "completion": judge_completion(run)}
+            "outage": judge_outage(run.samples), "completion": judge_completion(run)}
