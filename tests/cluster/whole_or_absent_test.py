@@ -4,6 +4,7 @@
 The oracle knows none of Atoll's rules. Each key is created with a base, clients change a key only if it exists, and no
 change removes the base. A read that finds a key without its base has therefore found a value that nobody wrote."""
 
+import json
 import os
 import random
 from typing import Any, Callable, Iterable, NamedTuple
@@ -150,6 +151,29 @@ class WholeOrAbsent(ClusterTest):
                    lambda: self.report("eu-1", "fenced_keys") * 70 < CACHE_BYTES / 2)
         self.converge()
         self.assert_whole()
+
+    def test_the_change_feed_reports_the_keys_of_an_erased_range(self) -> None:
+        self.cluster.run("topology", "feed", "1", "-t", self.cluster.topology)
+        cursor = os.path.join(self.cluster.dir, "cursor")
+
+        def read_feed() -> list[Any]:
+            lines = self.cluster.atoll("changes", "--once", "--cursor", cursor, "--region", "us")
+            return [json.loads(line) for line in lines.splitlines()]
+
+        self.select(CACHE)
+        self.cluster.cut("eu", "us")
+        names = {f"theirs:{n}" for n in range(50)}
+        self.pipeline(self.us, (("SET", name, "v") for name in names))
+        self.assertEqual({event["key"] for event in read_feed() if event["event"] == "put"}, names)
+        for first in range(0, 4000, 200):
+            self.pipeline(self.eu, (("DEL", f"ours:{n}") for n in range(first, first + 200)))
+        wait_until("ranges replace fences", lambda: self.report("eu-1", "fenced_keys") * 70 < CACHE_BYTES / 2)
+        self.converge()
+        erased = {name for name in names if not self.us.call("EXISTS", name)}
+        events = read_feed()
+        self.assertTrue(erased)
+        self.assertEqual([event for event in events if event["event"] == "reset"], [])
+        self.assertEqual({event["key"] for event in events if event["event"] == "delete"} & names, erased)
 
     def test_the_delete_of_a_spared_tag_set_keeps_a_concurrent_member(self) -> None:
         self.cluster.run("topology", "database", str(CACHE), "--cache", str(CACHE_BYTES), "--evict", "volatile", "-t",
