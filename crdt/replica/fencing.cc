@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/canary.h"
 #include "crdt/replica/extent_layers.h"
 #include "crdt/replica/key_fencing.h"
 #include "crdt/replica/replica.h"
@@ -60,13 +61,14 @@ void carry_fences_of_key(const Replica& replica, const DotSet& passed, const Del
     if (!update.contexts[part->context].contains(dot)) part->extra.insert(dot);
   };
   DotSet followers;
-  if (std::ranges::any_of(part->live, &Live::is_added)) followers = update.dots;
+  if (std::ranges::any_of(part->live, &Live::is_added) && !canary("value_follows_no_fence"))
+    followers = update.dots;
   for (const Fence& fence : string.fences) {
     // A fence can share its dot with a value or timer. A replica cannot record that only the fence is void.
     const bool is_shared = find(part->live, fence.dot) != nullptr || find(part->timers, fence.dot) != nullptr;
     if (has_context && (passed.contains(fence.dot) || (deletes && !is_shared)))
       remove(fence.dot);
-    else
+    else if (!canary("write_drops_fence"))
       part->fences.push_back({fence.dot, fence.at_s, followers});
   }
   if (deletes) {
@@ -75,7 +77,8 @@ void carry_fences_of_key(const Replica& replica, const DotSet& passed, const Del
     std::ranges::sort(part->fences, {}, &Fence::dot);
   }
   if (!has_context) return;
-  for (const Live& sibling : string.hidden) remove(sibling.dot);
+  for (const Live& sibling : string.hidden)
+    canary("fence_leaves_hidden") ? let_stand(*part, sibling.dot) : remove(sibling.dot);
   abandon_hidden_layers(key, string, update.dot(), parts);
 }
 }  // namespace

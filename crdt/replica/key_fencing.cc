@@ -1,6 +1,7 @@
 #include "crdt/replica/key_fencing.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -172,9 +173,13 @@ std::optional<std::vector<Key>> keys_in_erased_ranges(const Replica& replica, co
   const std::vector<HashRange> ranges = erased_ranges(replica, update);
   if (ranges.empty()) return std::nullopt;
   std::vector<Key> keys;
+  std::set<Bytes> listed;
+  for (const auto& section : update.sections()) listed.emplace(KeyRows(replica, section.key).prefix());
   for (const HashRange& range : ranges)
-    for (const Bytes& prefix : prefixes_in_range(replica, range))
-      if (std::optional<Key> key = find_key(replica.rows(), prefix)) keys.push_back(std::move(*key));
+    for (const Bytes& prefix : prefixes_in_range(replica, range)) {
+      std::optional<Key> key = find_key(replica.rows(), prefix);
+      if (key && is_in_ranges(*key) && listed.insert(prefix).second) keys.push_back(std::move(*key));
+    }
   return keys;
 }
 

@@ -39,8 +39,8 @@ bool leaves_key_fence(const std::vector<Part>& parts, const Dot& dot);
 using KeyTest = std::function<bool(KeyView)>;
 bool erases_range(const Replica& replica, const Delta& update,
                   const std::function<bool(const KeyTest&)>& test);
-// Returns the stored keys of the ranges that merging the update would erase, or nothing if it erases no
-// range.
+// Returns the stored keys of the ranges that merging the update would erase, apart from the update's own
+// keys. Returns nothing if the update erases no range.
 std::optional<std::vector<Key>> keys_in_erased_ranges(const Replica& replica, const Delta& update);
 // Returns the prefixes of the range's stored keys.
 std::vector<Bytes> prefixes_in_range(const Replica& replica, const HashRange& range);

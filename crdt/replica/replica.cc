@@ -278,7 +278,7 @@ void Replica::remember(KeyState&& key, PlainFields&& fields) {
 bool Replica::remove_ahead(KeyView key, const DotSet& seen) {
   if (!scans_.empty() || pull_ || steps_ || !seen.covers(clock_) || clock_.covers(seen)) return false;
   const KeyState state(*this, key, KeyState::to_read);
-  if (!state.string().fences.empty() || has_fence_row(key) || !fences_.ranges().empty()) return false;
+  if (!state.string().fences.empty() || is_fenced(key)) return false;
   Delta removal = state.remove_all({{}, 1});
   std::erase_if(removal.parts, is_delete_mark);
   const auto leaves_row = [](const Part& part) {

@@ -181,7 +181,8 @@ class Replica {
   // `databases` returns the mask of the databases whose deletes leave fences.
   void follow_settings(std::function<uint16_t()> databases) { fenced_databases_ = std::move(databases); }
   bool may_have_fences(uint8_t database) const;
-  bool has_fence_row(KeyView key) const;
+  // Returns whether the key has a fence row, or may lie in a fenced range.
+  bool is_fenced(KeyView key) const;
   // Counts the fences that have erased a range. Updates do not name the keys of such a range.
   uint64_t ranges_merged() const { return ranges_merged_; }
   // Lets drop_baselines() forget the fences with these dots. Requires: every replica anywhere has those dots,
@@ -191,10 +192,9 @@ class Replica {
   // -- Short paths: fast paths on which a data type replaces one row without building a delta
   // Whether short paths are safe. They are unsafe during syncs, background clears and repairs, which track
   // all changes, and while any row retains a causal context, which may already supersede the update.
-  // They would also miss the fence of a range.
-  bool is_quiet() const {
-    return scans_.empty() && waiting_.empty() && comparable() && fences_.ranges().empty();
-  }
+  bool is_quiet() const { return scans_.empty() && waiting_.empty() && comparable(); }
+  // A short path that writes would also miss the fence of a range of its key's database.
+  bool is_quiet(KeyView key) const { return is_quiet() && !fences_.has_ranges(key.database()); }
   // Records the update `dot`, which changes one row's digest from `before` to `after`. The caller stores the
   // row. Requires: is_quiet(); the row is not a collection item, and has no expiry times or baselines.
   void apply_row(const KeyPlace& key, BytesView row_key, const std::optional<RowDigest>& before,

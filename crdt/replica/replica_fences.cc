@@ -25,9 +25,10 @@ bool Replica::may_have_fences(uint8_t database) const {
          (fenced_databases_ && ((fenced_databases_() >> database) & 1) != 0);
 }
 
-bool Replica::has_fence_row(KeyView key) const {
+bool Replica::is_fenced(KeyView key) const {
+  if (fences_.latest_stamp(key.database()) == 0) return false;
   Bytes unused;
-  return fences_.latest_stamp(key.database()) != 0 &&
+  return (fences_.has_ranges(key.database()) && !canary("short_path_passes_range")) ||
          rows_.get(row_key(locate(key).prefix, fence_row()), unused);
 }
 

@@ -139,7 +139,7 @@ Part part_of(NamedRow&& item) {
   if (part.name.tag != RowTag::header) part.context = 0;
   part.extra = std::move(item.row.context);
   reveal_hidden(item.row);
-  part.fences = std::move(item.row.fences);
+  if (!canary("sync_without_string_fences")) part.fences = std::move(item.row.fences);
   if (!canary("sync_without_fences")) part.key_fences = std::move(item.row.key_fences);
   part.live = std::move(item.row.live);
   part.subject = std::move(item.row.subject);

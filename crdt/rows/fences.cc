@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/canary.h"
 #include "crdt/encoding/sizes.h"
 
 namespace atolldb::crdt {
@@ -54,7 +55,8 @@ void apply_fences(Row& row) {
   for (Live& sibling : std::exchange(row.live, {})) {
     held.insert(sibling.dot);
     const auto is_followed = [&sibling](const Fence& fence) { return fence.followers.contains(sibling.dot); };
-    (std::ranges::all_of(row.fences, is_followed) ? row.live : row.hidden).push_back(std::move(sibling));
+    const bool counts = std::ranges::all_of(row.fences, is_followed) || canary("fence_hides_nothing");
+    (counts ? row.live : row.hidden).push_back(std::move(sibling));
   }
   for (Fence& fence : row.fences) fence.followers.intersect(held);
 }

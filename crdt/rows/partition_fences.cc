@@ -34,12 +34,15 @@ bool PartitionFences::add_range(const HashRange& range, const KeyFence& fence) {
   if (!is_new && !at->second.is_before(fence)) return false;
   at->second = fence;
   shifts_ |= uint64_t{1} << range.shift;
+  databases_ |= 1U << range.database;
   return true;
 }
 
 void PartitionFences::forget_ranges(const DotSet& passed) {
   std::erase_if(ranges_, [&passed](const auto& one) { return passed.contains(one.second.dot); });
   if (ranges_.empty()) shifts_ = 0;
+  databases_ = 0;
+  for (const auto& [range, fence] : ranges_) databases_ |= 1U << range.database;
 }
 
 PartitionFences PartitionFences::between(uint64_t first, uint64_t last) const {

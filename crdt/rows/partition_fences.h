@@ -23,7 +23,7 @@ struct HashRange {
     return {hash >> shift << shift, shift, database};
   }
   uint64_t last() const { return first + ((uint64_t{1} << shift) - 1); }
-  friend auto operator<=>(const HashRange&, const HashRange&) = default;
+  friend auto operator<=>(const HashRange&, const HashRange&) = default;  // NOLINT(modernize-use-nullptr)
 };
 
 // Returns false for the cluster's own keys, which belong to no range.
@@ -39,6 +39,7 @@ class PartitionFences {
   void note_stamp(uint8_t database, uint64_t stamp);
 
   const Ranges& ranges() const { return ranges_; }
+  bool has_ranges(uint8_t database) const { return databases_ != 0 && ((databases_ >> database) & 1) != 0; }
   // Returns the latest fence among the ranges that contain the hash, or null.
   const KeyFence* find_range(uint8_t database, uint64_t hash) const;
   // Returns false if the range has this fence or a later fence already.
@@ -53,7 +54,8 @@ class PartitionFences {
  private:
   std::vector<uint64_t> latest_;  // by database
   Ranges ranges_;
-  uint64_t shifts_ = 0;  // Bit s is set if a range may have the shift s.
+  uint64_t shifts_ = 0;     // Bit s is set if a range may have the shift s.
+  uint32_t databases_ = 0;  // Bit d is set if database d has a range.
 };
 
 }  // namespace atolldb::crdt

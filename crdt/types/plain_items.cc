@@ -174,7 +174,7 @@ class PlainItems::OfKey {
 
   // `found` describes this key alone. Returns false if a row needs the general merge.
   bool find_rows(std::vector<PlainPart>& parts, const FoundItems& found) {
-    if (replica_.has_fence_row(at_.key) && !canary("plain_items_pass_fence")) return false;
+    if (replica_.is_fenced(at_.key) && !canary("plain_items_pass_fence")) return false;
     Reader described(found.encoded.empty() || found.is_own || can_write_unread() ? found.encoded
                                                                                  : BytesView());
     bool is_new_key = false;

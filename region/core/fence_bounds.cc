@@ -18,13 +18,18 @@ constexpr uint64_t kErasedRangeBytes = 256U << 10;
 constexpr int kRangeBitsMin = 4, kRangeBitsMax = 24;
 }  // namespace
 
+bool has_too_many_fences(const NodeState& node, FenceIndex::Scope scope) {
+  const uint64_t share = node.topology.cache_share(scope.second);
+  return share > 0 && node.held.fences.tally(scope.first, scope.second).bytes > share / kFenceShareDivisor;
+}
+
 bool FenceBounds::needs_range(Scope scope, Progress& progress) const {
   const uint64_t share = node_.topology.cache_share(scope.second);
   const uint64_t bytes = held_.fences.tally(scope.first, scope.second).bytes;
   const Instant now = node_.now.monotonic;
   // A range would also take the keys that the cache has promised to spare.
-  if (share == 0 || node_.topology.spares_keys_without_ttl(scope.second) ||
-      bytes <= share / kFenceShareDivisor || canary("fences_fill_disk")) {
+  if (!has_too_many_fences(node_, scope) || node_.topology.spares_keys_without_ttl(scope.second) ||
+      canary("fences_fill_disk")) {
     progress.over_since = Instant::never();
     return false;
   }

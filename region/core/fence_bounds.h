@@ -12,6 +12,9 @@
 
 namespace atolldb::region {
 
+// Returns whether the fences of a cache take more than half of the partition's share.
+bool has_too_many_fences(const NodeState& node, FenceIndex::Scope scope);
+
 class FenceBounds {
  public:
   using Wake = std::function<void(Partition&)>;

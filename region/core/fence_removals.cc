@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/canary.h"
 #include "crdt/rows/fences.h"
 #include "region/core/state/cleanup_pace.h"
 #include "region/core/state/cut_off.h"
@@ -49,7 +50,7 @@ bool FenceRemovals::exceeds(Scope scope, uint64_t percent_of_share) const {
 // A flush replaces a whole cache by fences. While all nodes are up, a horizon gets time to pass those fences.
 bool FenceRemovals::must_make_room(Scope scope, uint32_t at_s) const {
   const bool is_overdue = has_age(at_s, kFenceOverdueS);
-  if (exceeds(scope, kFencePercentMax))
+  if (exceeds(scope, kFencePercentMax) && !canary("fences_fill_cache"))
     return is_overdue || exceeds(scope, kYoungFencePercentMax) ||
            std::ranges::any_of(node_.peers.all(), [](const auto& peer) { return !peer.second.up; });
   return bytes_ > kFenceBytesOfFullDisk && is_overdue && has_full_replica(node_, scope.first);
@@ -101,7 +102,7 @@ bool FenceRemovals::continue_pass(Scope scope, Bytes& cursor, size_t& keys_left)
       journal_.commit_from_reserve(std::move(batch));
     } else if (remover == nullptr) {
       return false;
-    } else if (key) {
+    } else if (key && !canary("string_fences_stay")) {
       remover->remove_fences(*key, string, is_forced);
     }
   }

@@ -37,6 +37,7 @@ region_core_with_canaries = files(
   'coordinator/slow_watch.cc',
   'expiry_surveys.cc',
   'fence_bounds.cc',
+  'fence_removals.cc',
   'healing/absences.cc',
   'healing/proposer.cc',
   'healing/remedy.cc',
@@ -127,7 +128,6 @@ region_core_with_canaries_lib = static_library('region_core_with_canaries', regi
   override_options: batch_options,
   dependencies: [pch['core'], crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
 region_core_lib = static_library('region_core',
-  'fence_removals.cc',
   'cluster/compatibility.cc',
   'state/lost_history.cc',
   'cluster/configurations.cc',

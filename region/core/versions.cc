@@ -46,7 +46,7 @@ void Versions::tell_again() {
 
 void Versions::look_who_is_older() {
   compatibility_.awaited.clear();
-  compatibility_.lowest_up = kForms;
+  compatibility_.lowest_up = std::min<uint32_t>(kForms, node_.host.written_format_max);
   for (const auto& [node, peer] : peers_.all()) {
     if (peer.up) compatibility_.lowest_up = std::min(compatibility_.lowest_up, peer.forms);
     if (compatibility_.agreed == 0 && forms_of(configurations_, node) == 0)

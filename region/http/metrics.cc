@@ -523,7 +523,7 @@ void add_races(Families& families, const json& status) {
 }
 
 void add_databases(Families& families, const json& databases) {
-  constexpr std::array<std::array<const char*, 3>, 10> kFields{{
+  constexpr std::array<std::array<const char*, 3>, 11> kFields{{
       {"bytes", "atoll_database_bytes", "Size of the database's rows in this node's replicas."},
       {"cache_bytes_max", "atoll_cache_bytes_max",
        "Size limit of one copy of the database, or 0 if the database is no cache."},
@@ -538,8 +538,11 @@ void add_databases(Families& families, const json& databases) {
        "Reads by Redis commands that have found no data in the database."},
       {"fenced_keys", "atoll_fenced_keys",
        "Keys in this node's replicas whose delete still hides concurrent writes."},
+      {"fenced_ranges", "atoll_fenced_ranges",
+       "Ranges of keys in this node's replicas that a cache has dropped to make room for fences, and whose "
+       "concurrent writes are still discarded."},
       {"fences_dropped", "atoll_fences_dropped_total",
-       "Keys whose fences this node has dropped early, so that a concurrent write can undo their delete."},
+       "Deletes for whose fences this node had no room, so that a concurrent write can undo them."},
   }};
   for (const auto& [field, name, help] : kFields) {
     const bool is_counter = std::string_view(name).ends_with("_total");

@@ -4,6 +4,8 @@
 #include <nlohmann/json.hpp>
 #include <numeric>
 
+#include "region/core/fence_bounds.h"
+
 namespace atolldb::node {
 
 void DatabaseReport::tick() {
@@ -26,17 +28,21 @@ void DatabaseReport::tick() {
 nlohmann::json DatabaseReport::entry_of(uint8_t database, uint64_t fenced_keys) const {
   const region::NodeState& state = node_.state();
   const Placement& placement = state.topology.placement;
-  uint64_t bytes = 0, measured = 0;
+  uint64_t bytes = 0, measured = 0, ranges = 0, overfenced = 0;
   for (const auto& [id, partition] : node_.partitions()) {
     if (placement.is_whole(database) && placement.partition_of_whole(database) != id) continue;
     const auto size = partition->is_member() ? partition->data().database_bytes(database) : std::nullopt;
     bytes += size.value_or(0);
     measured += size ? 1 : 0;
+    for (const auto& [range, fence] : partition->data().fences().ranges())
+      ranges += range.database == database ? 1 : 0;
+    overfenced += fenced_keys > 0 && region::has_too_many_fences(state, {id, database}) ? 1 : 0;
   }
   const auto& counts = state.work.counted;
   const region::Lookups& lookups = lookups_->at(database);
   const bool deletes_win = ((state.topology.fenced_databases() >> database) & 1) != 0;
-  if (database != 0 && !deletes_win && bytes + fenced_keys + lookups.hits + lookups.misses == 0) return {};
+  if (database != 0 && !deletes_win && bytes + fenced_keys + ranges + lookups.hits + lookups.misses == 0)
+    return {};
   const History& history = histories_[database];
   const Instant now = state.now.monotonic;
   const Instant over_since = history.over_since.value_or(now);
@@ -52,6 +58,8 @@ nlohmann::json DatabaseReport::entry_of(uint8_t database, uint64_t fenced_keys) 
                      {"hits", lookups.hits},
                      {"misses", lookups.misses},
                      {"fenced_keys", fenced_keys},
+                     {"fenced_ranges", ranges},
+                     {"partitions_over_fence_limit", overfenced},
                      {"fences_dropped", counts.fences_dropped[database]}};
   if (state.topology.spares_keys_without_ttl(database)) out["evict"] = "volatile";
   if (const region::CachePool& pool = state.work.caches.of_database[database]; pool.share > 0)

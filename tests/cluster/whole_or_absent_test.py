@@ -7,6 +7,7 @@ change removes the base. A read that finds a key without its base has therefore 
 import json
 import os
 import random
+from subprocess import CompletedProcess
 from typing import Any, Callable, Iterable, NamedTuple
 
 from cluster import Cluster, ClusterTest, main, rounds, wait_until
@@ -165,8 +166,7 @@ class WholeOrAbsent(ClusterTest):
         names = {f"theirs:{n}" for n in range(50)}
         self.pipeline(self.us, (("SET", name, "v") for name in names))
         self.assertEqual({event["key"] for event in read_feed() if event["event"] == "put"}, names)
-        for first in range(0, 4000, 200):
-            self.pipeline(self.eu, (("DEL", f"ours:{n}") for n in range(first, first + 200)))
+        self.overflow_fences()
         wait_until("ranges replace fences", lambda: self.report("eu-1", "fenced_keys") * 70 < CACHE_BYTES / 2)
         self.converge()
         erased = {name for name in names if not self.us.call("EXISTS", name)}
@@ -175,17 +175,58 @@ class WholeOrAbsent(ClusterTest):
         self.assertEqual([event for event in events if event["event"] == "reset"], [])
         self.assertEqual({event["key"] for event in events if event["event"] == "delete"} & names, erased)
 
+    def set_cache(self, *setting: str) -> "CompletedProcess[str]":
+        return self.cluster.run("topology", "database", str(CACHE), *setting, "-t", self.cluster.topology, check=False)
+
+    def overflow_fences(self) -> None:
+        for first in range(0, 4000, 200):
+            self.pipeline(self.eu, (("DEL", f"ours:{n}") for n in range(first, first + 200)))
+
+    def test_a_cache_ends_only_when_no_fence_can_discard_a_new_write(self) -> None:
+        self.select(CACHE)
+        self.cluster.cut("eu", "us")
+        self.overflow_fences()
+        wait_until("ranges replace fences", lambda: self.report("eu-1", "fenced_ranges") > 0)
+        self.assertIn("drops ranges of keys", self.cluster.atoll("status", check=False))
+        refused = self.set_cache("--plain")
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertIn("would discard writes that are made under the new setting", refused.stderr)
+        self.assertIn(b"maxmemory_policy:allkeys-lru", self.us.call("INFO", "memory"))
+        self.cluster.heal()
+        wait_until("the cache has ended", lambda: self.set_cache("--plain").returncode == 0)
+        self.cluster.cut("eu", "us")
+        orders = [f"order:{n}" for n in range(200)]
+        self.pipeline(self.us, (("SET", order, "paid") for order in orders))
+        self.converge()
+        self.assertEqual([client.call("EXISTS", *orders) for client in (self.eu, self.us)], [200, 200])
+
+    def test_a_cache_spares_no_new_keys_while_a_region_lacks_one_fence(self) -> None:
+        self.select(CACHE)
+        self.cluster.cut("eu", "us")
+        self.eu.call("DEL", "tag")
+        self.assertIn("some region may lack", self.set_cache("--evict", "volatile").stderr)
+        self.assertEqual(self.set_cache("--cache", str(2 * CACHE_BYTES)).returncode, 0)
+
+    def test_a_volatile_cache_reports_its_growing_fences_and_has_a_way_to_bound_them(self) -> None:
+        self.assertEqual(self.set_cache("--evict", "volatile").returncode, 0)
+        self.select(CACHE)
+        self.cluster.cut("eu", "us")
+        self.overflow_fences()
+        self.assertIn("--evict allkeys` bounds the fences", self.cluster.atoll("status", check=False))
+        self.assertEqual(self.set_cache("--evict", "allkeys", "--yes").returncode, 0)
+        wait_until("ranges replace fences", lambda: self.report("eu-1", "fenced_keys") * 70 < CACHE_BYTES / 2)
+
     def test_the_delete_of_a_spared_tag_set_keeps_a_concurrent_member(self) -> None:
-        self.cluster.run("topology", "database", str(CACHE), "--cache", str(CACHE_BYTES), "--evict", "volatile", "-t",
-                         self.cluster.topology)
+        self.assertEqual(self.set_cache("--evict", "volatile").returncode, 0)
         self.select(CACHE)
         self.pipeline(self.eu, [("SADD", "tag", "old"), ("SADD", "entry", "old"), ("EXPIRE", "entry", MONTH)])
         self.converge()
         self.cluster.cut("eu", "us")
-        self.pipeline(self.us, [("SADD", "tag", "new"), ("SADD", "entry", "new")])
-        self.eu.call("DEL", "tag", "entry")
+        self.pipeline(self.us, [("SADD", "tag", "new"), ("SADD", "entry", "new"), ("SADD", "absent", "new")])
+        self.eu.call("DEL", "tag", "entry", "absent")
         self.converge()
-        self.assertEqual(self.pipeline(self.eu, [("SMEMBERS", "tag"), ("SMEMBERS", "entry")]), [[b"new"], []])
+        members = self.pipeline(self.eu, (("SMEMBERS", key) for key in ("tag", "entry", "absent")))
+        self.assertEqual(members, [[b"new"], [], []])
 
     def test_rate_limiters_keep_their_sums(self) -> None:
         self.select(CACHE)

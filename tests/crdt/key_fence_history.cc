@@ -339,8 +339,8 @@ class KeyFenceHistory {
       judge(site);
       require_of_fences(site.replica.digest() == sites_.front().replica.digest(), "the digests differ");
       require_of_fences(site.replica.check(SIZE_MAX, SIZE_MAX).differing.empty(), "a digest is wrong");
-      const auto has_fences = [&site](const Key& key) { return site.replica.has_fence_row(key); };
-      require_of_fences(site.replica.is_quiet() && std::ranges::none_of(keys_, has_fences),
+      const auto has_fences = [&site](const Key& key) { return site.replica.is_fenced(key); };
+      require_of_fences(site.replica.is_quiet(keys_.front()) && std::ranges::none_of(keys_, has_fences),
                         "a fence remains");
     }
   }

@@ -60,6 +60,17 @@ TEST_CASE("key fences: a range is erased, its fences go, and the cluster's own k
   CHECK(site.get(own) + site.get(claim) == "vv");
 }
 
+TEST_CASE("key fences: a range is erased, other databases keep their short paths") {
+  Site site(1);
+  commit_in_cache(site, fence_range(site.replica, Key("k", 1), 60, site.dot()));
+  for (const uint8_t database : {uint8_t{0}, uint8_t{1}}) {
+    CHECK(site.replica.is_quiet(Key("other", database)) == (database == 0));
+    CHECK(site.replica.is_fenced(Key("other", database)) == (database == 1));
+  }
+  site.replica.note_passed_fences(site.replica.clock());
+  CHECK(site.replica.is_quiet(Key("other", 1)));
+}
+
 TEST_CASE("key fences: a string fence of version 0.7 meets a new fence, and both orders agree") {
   Site eu(1), us(2), ap(3);
   Delta old = fenced_deletion(eu, "k");

@@ -34,6 +34,8 @@ TEST_CASE("databases: each finding has a remedy, and ends by itself", "[diagnosi
   CHECK_THAT(find("oversized_age_ms", 0).at(0), Catch::Contains("1.0 MiB") && remedy);
   CHECK_THAT(find("fences_dropped_age_ms", 0).at(0), Catch::Contains("may be undone") && remedy);
   CHECK_THAT(find("refused_age_ms", 0).at(0), Catch::Contains("OOM") && remedy);
+  CHECK_THAT(find("fenced_ranges", 1).at(0), Catch::Contains("drops ranges") && remedy);
+  CHECK(find("partitions_over_fence_limit", 1).empty());
   CHECK(find("refused_age_ms", 600'000).empty());
   CHECK(find("over_limit_ms", 59'000).empty());
   CHECK(find("oversized_age_ms", 600'000).empty());

@@ -75,8 +75,11 @@ def moves(s: State, scenario: str, mutation: str) -> Iterator[Tuple[str, State]]
             yield f"{dot} at the receiver", s._replace(receiver=own.apply(dot, mutation))
         if s.phase != "joined":
             yield f"{dot} at the sender", s._replace(sender=sent.apply(dot, mutation))
+    awaited = frozenset({BASE, CHANGE, FENCE})
+    if mutation == "a horizon ignores hints":  # Until a replica has CHANGE, only a stand-in keeps that write.
+        awaited -= {CHANGE} - sent.clock - own.clock
     for name, one in ("sender", sent), ("receiver", own):
-        if s.has_passed and ({BASE, CHANGE, FENCE} <= one.clock or mutation == "a horizon awaits no concurrent write"):
+        if s.has_passed and (awaited <= one.clock or mutation == "a horizon awaits no concurrent write"):
             forgetful = one._replace(holds_fence=False)
             yield f"the {name} forgets", s._replace(sender=forgetful) if one is sent else s._replace(receiver=forgetful)
     if s.phase == "before":
@@ -104,6 +107,7 @@ if __name__ == "__main__":
         "chunks lack the fence": "running replicas",
         "a sender that lacks the fence counts": "running replicas",
         "a horizon awaits no concurrent write": "running replicas",
+        "a horizon ignores hints": "running replicas",
         "early writes are not noted": "empty disk",
         "merged ranges lack the scan's fences": "empty disk",
     }))

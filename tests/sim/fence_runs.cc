@@ -2,7 +2,12 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 
+#include "region/request/request_tracking.h"
+#include "region/request/versioned.h"
+#include "region/services/feed/changes.h"
+#include "region/services/pubsub/key_events.h"
 #include "tests/sim/fence_story.h"
 #include "tests/sim/redis_client.h"
 #include "tests/sim/run.h"
@@ -11,6 +16,8 @@
 
 namespace atolldb::sim {
 namespace {
+
+using region::Op;
 
 // The deletes of database 0 win. Machine 0 is in the first region, and `far` is in the second.
 class FenceStage : public Stage {
@@ -40,15 +47,23 @@ class FenceStage : public Stage {
   void converge(Duration limit = kRepairedWithin) {
     expect(world.run_until([this] { return world.converged(); }, limit), "the regions do not converge");
   }
-  // These two cut the last region off, and connect it again.
+  // These three cut the last region off, and connect it again.
   void cut() { for_links(&World::cut); }
+  void reconnect() { for_links(&World::join); }
   void heal(Duration limit = kRepairedWithin) {
-    for_links(&World::join);
+    reconnect();
     converge(limit);
   }
   void await_removal() {
     expect(wait([this] { return total("fenced_keys") == 0 && world.converged(); }, Duration::seconds(60)),
            "fences remain for a minute");
+  }
+  void leave_fences(int count) {
+    for (int first = 0; first < count; first += 100) {
+      Bytes command = "DEL";
+      for (int i = first; i < first + 100; ++i) command += " {gone}" + std::to_string(i);
+      run(0, command);
+    }
   }
   void expect_lasting(const Bytes& read, const Bytes& wanted) {
     expect_everywhere(read, wanted);
@@ -67,6 +82,11 @@ class FenceStage : public Stage {
     out.databases = {{0, cache_bytes, true}};
     return out;
   }
+  // The nodes write the string fences of version 0.7, as they do during an upgrade.
+  static WorldOptions in_upgrade(WorldOptions options) {
+    options.written_format_max = region::format_of(region::Feature::key_fences) - 1;
+    return options;
+  }
 
  private:
   void for_links(void (World::*change)(uint32_t, uint32_t, bool)) {
@@ -75,8 +95,8 @@ class FenceStage : public Stage {
   }
 };
 
-void logouts_across_cut(uint64_t seed) {
-  FenceStage s(seed, 2, 1);
+void check_logouts(const WorldOptions& options) {
+  FenceStage s(options);
   s.run(0, "MSET a 1 b 1 c 1 {d} 1 e 1");
   s.converge();
   s.cut();
@@ -88,8 +108,10 @@ void logouts_across_cut(uint64_t seed) {
   expect(s.world.rows_stored(0) == 1, "deleted keys leave rows");
 }
 
-void refill_behind_fence(uint64_t seed) {
-  FenceStage s(seed, 2, 1);
+void logouts_across_cut(uint64_t seed) { check_logouts(FenceStage::with_fences(seed, 2, 1, 0)); }
+
+void check_refill(const WorldOptions& options) {
+  FenceStage s(options);
   s.cut();
   s.run(0, "DEL k");
   s.run(0, "SET k new");
@@ -100,6 +122,8 @@ void refill_behind_fence(uint64_t seed) {
   s.expect_lasting("GET k", "new");
   s.expect_everywhere("GET both", "new");
 }
+
+void refill_behind_fence(uint64_t seed) { check_refill(FenceStage::with_fences(seed, 2, 1, 0)); }
 
 // The later writes make a checkpoint, so the node cannot take the fence from its log.
 void fences_after_restart(uint64_t seed) {
@@ -172,8 +196,8 @@ void fences_await_excluded_node(uint64_t seed) {
 }
 
 // The second region is down, so that no removal of a fence can make up for a faulty sync.
-void fences_in_sync(uint64_t seed) {
-  FenceStage s(seed, 3, 1);
+void check_sync(const WorldOptions& options) {
+  FenceStage s(options);
   s.world.kill(1, false);
   s.cut();
   s.world.run_for(Duration::seconds(12));
@@ -193,6 +217,33 @@ void fences_in_sync(uint64_t seed) {
     for (const auto status = s.status(machine); const auto& other : status["regions"])
       syncs += other["backlog_syncs"].get<uint64_t>();
   expect(syncs > 0, "the backlog has not travelled as a sync");
+}
+
+void fences_in_sync(uint64_t seed) { check_sync(FenceStage::with_fences(seed, 3, 1, 0)); }
+
+// The replica that has made a sloppy write loses its disk, and the stand-ins are down for a while.
+void fences_await_stand_in(uint64_t seed) {
+  WorldOptions options = FenceStage::with_fences(seed, 2, 3, 0);
+  options.nodes = 4;
+  FenceStage s(options);
+  std::vector<uint32_t> replicas;
+  for (const NodeNumber node : s.world.ring(0).replicas(PartitionId{}))
+    replicas.push_back(s.world.machine(node));
+  uint32_t stand_in = 0;
+  while (std::ranges::count(replicas, stand_in) > 0) ++stand_in;
+  s.cut();
+  s.run(s.far, "DEL k");
+  for (const uint32_t machine : {replicas[0], replicas[1]}) s.world.kill(machine, false);
+  s.world.run_for(Duration::seconds(2));
+  s.call(replicas[2], {.op = Op::set, .key = "k", .value = "stale", .w = 2 + region::kSloppy});
+  for (const uint32_t machine : {replicas[2], stand_in}) s.world.kill(machine, true);
+  s.world.wipe(replicas[2]);
+  for (const uint32_t machine : replicas) s.world.start(machine);
+  s.reconnect();
+  s.world.run_for(Duration::seconds(60));
+  s.world.start(stand_in);
+  s.world.run_for(Duration::seconds(15));
+  s.expect_lasting("EXISTS k", "0");
 }
 
 void hidden_bitmap_is_collected(uint64_t seed) {
@@ -313,6 +364,149 @@ void fences_of_long_outage(uint64_t seed) {
   s.expect_everywhere("GET new", "value");
 }
 
+region::TrackingNews poll_invalidations(FenceStage& s, const region::TrackingPoll& poll) {
+  const Bytes news = s.call(0, {.op = Op::track,
+                                .value = region::encode_versioned(region::kTrackingVersion, poll),
+                                .args = {Bytes(sizeof(uint64_t), '\0')}})
+                         .value;
+  return region::decode_versioned<region::TrackingNews>(region::kTrackingVersion, news, "news").value();
+}
+
+region::ChangePage read_feed(FenceStage& s, uint32_t machine, const Bytes& cursor) {
+  return region::change_page_of(s.call(machine, region::changes_request("k", {.cursor = cursor}))).value();
+}
+
+// No update names the keys of a range, but each observer has to learn that they are gone.
+void observers_of_erased_range(uint64_t seed) {
+  WorldOptions options = FenceStage::with_fences(seed, 2, 1, 64U << 10);
+  options.feed_bytes_max = 16U << 20;
+  options.backlog_sync_bytes = wan::kBacklogSyncBytes;
+  FenceStage s(options);
+  std::set<Key> notified, invalidated, erased;
+  s.world.on_message = [&notified](uint32_t, const pubsub::Message& message) {
+    if (message.payload == "del") notified.emplace(pubsub::notified_key(message));
+  };
+  expect(s.world.subscriptions(0).add(pubsub::Kind::pattern, "__key*", 1).has_value(), "no subscription");
+  s.call(0, {.op = Op::announce});
+  s.call(0, {.op = Op::set_event_flags, .value = "KA"});
+  s.cut();
+  region::TrackingPoll poll;
+  for (int i = 0; i < 20; ++i) {
+    s.set(0, poll.keys.emplace_back("ours" + std::to_string(i)).bytes(), "v");
+    s.set(s.far, "theirs" + std::to_string(i), "v");
+  }
+  Bytes cursor = read_feed(s, s.far, read_feed(s, s.far, "").cursor).cursor;
+  s.world.run_for(Duration::seconds(5));
+  for (int i = 0; i < 1'500; ++i) {
+    s.run(0, "DEL gone" + std::to_string(i));
+    const region::TrackingNews news =
+        poll_invalidations(s, i == 0 ? poll : region::TrackingPoll{.cursor = poll.cursor});
+    expect(i == 0 || !news.has_gap, "the log of invalidations has a gap");
+    poll.cursor = news.cursor;
+    for (const region::ChangedKey& changed : news.changed) invalidated.insert(changed.key);
+  }
+  s.world.run_for(Duration::seconds(2));
+  for (const region::ChangedKey& changed : poll_invalidations(s, {.cursor = poll.cursor}).changed)
+    invalidated.insert(changed.key);
+  for (const Key& key : poll.keys)
+    if (s.run(0, "EXISTS " + key.bytes()) == "0") erased.insert(key);
+  expect(!erased.empty(), "no range is erased");
+  expect(invalidated == erased, "the invalidations differ from the erased keys");
+  expect(notified == erased, "the keyspace events differ from the erased keys");
+  s.world.on_message = {};
+  s.heal();
+  region::ChangePage page{.cursor = std::move(cursor)};
+  while (!page.complete && page.reset == region::ResetCause::none) page = read_feed(s, 0, page.cursor);
+  expect(page.reset == region::ResetCause::synced, "a reader of the feed keeps the far region's erased keys");
+}
+
+// The followers' disks stall before the coordinator notices the outage, and begins to erase ranges.
+void read_awaits_range(uint64_t seed) {
+  FenceStage s(seed, 2, 3, 64U << 10);
+  std::vector<Bytes> keys;
+  uint32_t leader = 0;
+  for (int i = 0; i < 20; ++i) leader = s.set(0, keys.emplace_back("k" + std::to_string(i)), "v");
+  s.converge();
+  s.cut();
+  for (int i = 0; i < 1'500; ++i)
+    s.world.request(leader, {.op = Op::del, .key = "gone" + std::to_string(i)},
+                    [](const region::Response*) {});
+  s.world.run_for(Duration::millis(500));
+  for (const uint32_t follower : {leader + 1, leader + 2})
+    s.world.set_sync_time(follower % 3, Duration::seconds(60));
+  const auto is_erased = [&](const Bytes& key) {
+    return nlohmann::json::parse(s.world.ask(leader, Op::inspect, key)).value("value", "") != "v";
+  };
+  expect(std::ranges::none_of(keys, is_erased), "a range is erased while all nodes are up");
+  expect(s.world.run_until([&] { return std::ranges::any_of(keys, is_erased); }, Duration::seconds(10),
+                           Duration::millis(20)),
+         "no range is erased");
+  const auto has_missed = std::make_shared<bool>();
+  s.world.request(leader, {.op = Op::get, .key = *std::ranges::find_if(keys, is_erased)},
+                  [has_missed](const region::Response* response) {
+                    *has_missed =
+                        response != nullptr && response->outcome == region::Outcome::done && !response->found;
+                  });
+  s.world.run_for(Duration::seconds(1));
+  expect(!*has_missed, "a read shows the effect of an uncommitted range");
+}
+
+// A sample passes hundreds of fences for each entry of the cache. The expiry index is no help either, because
+// most of its entries belong to another database.
+void check_eviction_among_fences(uint64_t seed, bool is_volatile) {
+  WorldOptions options = FenceStage::with_fences(seed, 2, 1, 1U << 20);
+  options.databases.front().evicts_volatile = is_volatile;
+  FenceStage s(options);
+  s.cut();
+  s.leave_fences(is_volatile ? 12'000 : 5'000);
+  const auto fill = [&s](const Key& key, size_t bytes) {
+    s.call(0, {.op = Op::set,
+               .key = key,
+               .value = Bytes(bytes, 'v'),
+               .expiry = {region::Expiry::Kind::in, 3'600'000}});
+  };
+  for (int i = 0; is_volatile && i < 3'000; ++i) fill(Key(std::to_string(i), 1), 1);
+  for (int i = 0; i < 3; ++i) fill("{hot}" + std::to_string(i), 1);
+  for (int i = 0; i < 60; ++i) {
+    fill("page" + std::to_string(i), 100'000);
+    if (is_volatile) continue;
+    s.world.run_for(Duration::millis(50));
+    expect(s.run(0, "MGET {hot}0 {hot}1 {hot}2\nEXISTS {hot}0 {hot}1 {hot}2") == "3",
+           "a busy key is evicted");
+  }
+  expect(s.total("evicted") > 40, "the cache has outgrown its size");
+}
+
+void eviction_among_fences(uint64_t seed) { check_eviction_among_fences(seed, false); }
+void volatile_cache_among_fences(uint64_t seed) { check_eviction_among_fences(seed, true); }
+
+void string_fences(uint64_t seed) {
+  check_logouts(FenceStage::in_upgrade(FenceStage::with_fences(seed, 2, 1, 0)));
+  check_refill(FenceStage::in_upgrade(FenceStage::with_fences(seed, 2, 1, 0)));
+}
+
+void string_fences_in_sync(uint64_t seed) {
+  check_sync(FenceStage::in_upgrade(FenceStage::with_fences(seed, 3, 1, 0)));
+}
+
+void string_fences_leave_room(uint64_t seed) {
+  FenceStage s(FenceStage::in_upgrade(FenceStage::with_fences(seed, 2, 1, 64U << 10)));
+  s.cut();
+  for (int i = 0; i < 2'000; ++i) {
+    s.run(0, "DEL page:" + std::to_string(i));
+    s.world.run_for(Duration::millis(10));
+  }
+  s.world.run_for(Duration::seconds(5));
+  s.run(0, "SET k new");
+  s.world.run_for(Duration::seconds(2));
+  s.expect_reply(0, "GET k", "new");
+  expect(s.total("fences_dropped") > 1'000 && s.total("fences_dropped") + s.total("fenced_keys") == 2'000,
+         "the dropped fences are not counted");
+  s.run(s.far, "SET page:1999 stale");
+  s.heal();
+  s.expect_lasting("EXISTS page:1999", "0");
+}
+
 // The story of the general seeds runs under random faults, with almost no other load.
 void fence_story_alone(uint64_t seed) {
   Scenario scenario;
@@ -351,6 +545,14 @@ constexpr std::array kFenceRuns{
     FenceRun{"fences: whole keys", cached_keys_stay_whole},
     FenceRun{"fences: replacement", replaced_number_stays_whole},
     FenceRun{"fences: long outage", fences_of_long_outage},
+    FenceRun{"fences: stand-in", fences_await_stand_in},
+    FenceRun{"fences: erased range", observers_of_erased_range},
+    FenceRun{"fences: uncommitted range", read_awaits_range},
+    FenceRun{"fences: sparse cache", eviction_among_fences},
+    FenceRun{"fences: volatile cache", volatile_cache_among_fences},
+    FenceRun{"fences: strings of 0.7", string_fences},
+    FenceRun{"fences: sync of 0.7", string_fences_in_sync},
+    FenceRun{"fences: full cache of 0.7", string_fences_leave_room},
 };
 
 }  // namespace

@@ -63,7 +63,8 @@ struct WorldOptions {
   size_t walked_max = region::kWalkedMax;
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;  // A larger backlog may travel as a sync (rule 42).
   region::FoldPace folds;
-  bool guards_plain_sets = true;  // the nodes' setting `guard_plain_sets`
+  uint32_t written_format_max = UINT32_MAX;  // A lower value keeps the cluster in the middle of an upgrade.
+  bool guards_plain_sets = true;             // the nodes' setting `guard_plain_sets`
   // This is the nodes' setting `wait_for_clocks`. Unless it is false, a rebooted node may need a
   // ClockOperator.
   std::optional<bool> waits_for_clocks = false;

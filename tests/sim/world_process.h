@@ -31,6 +31,7 @@ struct World::Process final : EventLog {
     config.host.folds = world.options_.folds;
     config.host.walked_max = world.options_.walked_max;
     config.host.key_stamp_slots = 256;  // Keys often share a slot.
+    config.host.written_format_max = world.options_.written_format_max;
     config.host.guards_plain_sets = world.options_.guards_plain_sets;
     config.host.waits_for_clocks = world.options_.waits_for_clocks;
     if (world.options_.keep_facts) config.host.on_batch = std::bind_front(&Facts::note_batch, &world.facts_);

@@ -35,7 +35,7 @@ bool has_only_lasting_totals(const Replica& replica, const Bytes& prefix) {
 bool concerns_fences(const Replica& replica, KeyView key, BytesView delta) {
   DotSet seen;
   return replica.may_have_fences(key.database()) &&
-         (!decode_head(delta, &seen) || !replica.clock().covers(seen) || replica.has_fence_row(key));
+         (!decode_head(delta, &seen) || !replica.clock().covers(seen) || replica.is_fenced(key));
 }
 
 [[gnu::flatten]] void write_plain_total(Writer& writer, const PlainTotal& total) {
@@ -50,7 +50,7 @@ bool concerns_fences(const Replica& replica, KeyView key, BytesView delta) {
 std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& head, int64_t amount,
                                       int64_t& sum) {
   FastPathBackoff& backoff = replica.read_time().plain_increments;
-  if (!replica.is_quiet() || is_long(head.key) || (replica.dated() && !backoff.take_turn()))
+  if (!replica.is_quiet(head.key) || is_long(head.key) || (replica.dated() && !backoff.take_turn()))
     return std::nullopt;
   PlainAdd out{.head = head, .place = replica.placement().place_in(replica.partition(), head.key)};
   const Bytes prefix = key_prefix(out.place, head.key);

@@ -49,7 +49,7 @@ std::optional<ReplacedString> read_replaced(BytesView row_key, BytesView stored)
 
 // Reads the key. A value outside `seen` would remain as a sibling, which only the general path can write.
 std::optional<PlainPlace> read_place(const Replica& replica, KeyView key, const DotSet* seen) {
-  if (!replica.is_quiet() || is_long(key)) return std::nullopt;
+  if (!replica.is_quiet(key) || is_long(key)) return std::nullopt;
   PlainPlace out{replica.placement().place_in(replica.partition(), key), {}, {}};
   out.prefix = key_prefix(out.key, key);
   bool plain = true;
@@ -139,7 +139,7 @@ std::optional<PlainDelta> read_plain(BytesView delta) {
 // This replica then reads the key itself, unless the key's whole leaf of the Merkle tree is empty.
 std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& delta,
                                       const std::optional<RowDigest>& before) {
-  if (!replica.is_quiet() ||
+  if (!replica.is_quiet(delta.key) ||
       (!is_encoding_of(replica.clock(), delta.context) && !canary("plain_set_on_another_clock")))
     return std::nullopt;
   const KeyPlace key = replica.placement().place(delta.key);
@@ -163,7 +163,7 @@ std::optional<PlainPlace> place_of_committed(const Replica& replica, const Plain
   Reader reader(delta.context);
   const DotSet seen = read_any_form(reader);
   const KeyPlace key = replica.placement().place(delta.key);
-  if (!replica.is_quiet() || !replica.clock().covers(seen) || key.partition != replica.partition())
+  if (!replica.is_quiet(delta.key) || !replica.clock().covers(seen) || key.partition != replica.partition())
     return std::nullopt;
   const bool is_unchanged =
       has_only_earlier_unseen(replica.clock(), seen, delta.dot) || canary("pending_set_misses_arrival");
@@ -178,7 +178,8 @@ std::optional<ArrivalPlace> place_of_arrival(const Replica& replica, const Plain
   const DotSet seen = read_any_form(reader);
   const DotSet& clock = replica.clock();
   const KeyPlace key = replica.placement().place(delta.key);
-  if (!reader.done() || !replica.is_quiet() || !clock.covers(seen) || key.partition != replica.partition())
+  if (!reader.done() || !replica.is_quiet(delta.key) || !clock.covers(seen) ||
+      key.partition != replica.partition())
     return std::nullopt;
   const DotSet::Entry* earlier = clock.find(delta.dot.actor);
   const bool is_in_step = (earlier != nullptr ? earlier->base : 0) + 1 == delta.dot.counter &&

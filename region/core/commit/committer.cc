@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "crdt/replica/extent_layers.h"
-#include "crdt/replica/key_fencing.h"
 #include "region/core/state/key_observer.h"
 
 namespace atolldb::region {
@@ -33,25 +32,16 @@ void each_changed_key(const Update& update, const Visit& visit) {
       answer.response.token =
           tracked.mark_for(partition, answer.to.token != 0 ? answer.to.via : term.node.self, writer);
 }
-
-// Ends the watches of the keys that the update's fences of ranges are about to erase.
-[[gnu::noinline]] void end_watches_in_ranges(const Term& term, const crdt::Delta& delta) {
-  crdt::erases_range(term.partition.data(), delta, [&term](const crdt::KeyTest& is_in_range) {
-    term.work.watches.note_changes(is_in_range, term.now());
-    return false;
-  });
-}
 }  // namespace
 
 Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers) {
   Partition& partition = term_.partition;
   Work& work = term_.work;
-  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
-  if (delta != nullptr && work.watches.size() > 0) end_watches_in_ranges(term_, **delta);
   const Merged merged = std::visit(
       [&](auto* effect) { return partition.merge(term_.epoch, update.entry, *effect); }, update.effect);
   if (merged != Merged::merged) return merged;
   if (term_.node.has_other_regions()) partition.backlog.keep_newest(update.entry);
+  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
   const bool is_change =
       delta == nullptr || !(*delta)->more.empty() || !crdt::only_tidies_layers((*delta)->parts);
   each_changed_key(update, [&](KeyView key) {

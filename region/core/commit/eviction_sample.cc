@@ -112,6 +112,19 @@ struct KeyCollector {
     return entries.size() == kSampledEntries ? std::move(entries.back().name) : Bytes();
   }
 };
+
+// Returns whether fences or the rows of other databases may hide the keys of a cache from its samples.
+bool has_many_other_rows(const Term& term, uint8_t database) {
+  const crdt::Replica& data = term.partition.data();
+  uint64_t all_bytes = 0, fences = 0;
+  for (uint8_t i = 0; i < kDatabases; ++i) {
+    all_bytes += data.database_bytes(i).value_or(0);
+    if (data.fences().latest_stamp(i) != 0) fences += term.node.held.fences.tally(term.partition.id, i).keys;
+  }
+  return (fences >= EvictionSample::kRowsMax / 2 && !canary("fences_hide_victims")) ||
+         all_bytes > 2 * std::max(term.node.topology.cache_share(database),
+                                  data.database_bytes(database).value_or(0));
+}
 }  // namespace
 
 EvictionSample::Progress EvictionSample::add_to(std::vector<Candidate>& sample, const Term& term,
@@ -124,11 +137,21 @@ EvictionSample::Progress EvictionSample::add_to(std::vector<Candidate>& sample, 
   const Bytes end = crdt::partition_end(partition.id);
   if (cursor_.empty()) cursor_ = crdt::partition_begin(partition.id);
   while (!cursor_.empty() && steps > 0 && !found.is_complete()) cursor_ = found.add_keys(cursor_, end, steps);
-  is_sparse_ = steps == 0 && !found.is_complete();
+  // A walk that the end of the partition has cut short says nothing about the density of keys.
+  is_sparse_ = !found.is_complete() && (steps == 0 || (is_sparse_ && !written_.empty()));
   if (is_sparse_ && found.needs_ttl) index_cursor_ = found.add_expiring_keys(index, index_cursor_);
-  for (; is_sparse_ && sample.empty() && found.keys.empty() && !written_.empty(); written_.pop_front()) {
-    written_bytes_ -= written_.front().size();
-    found.add_key(written_.front());
+  // The written keys take turns. A key leaves the list when it has gone, or is spared.
+  for (size_t left = is_sparse_ ? std::min(written_.size(), kSampledEntries) : 0;
+       left > 0 && !found.is_complete(); --left, written_.pop_front()) {
+    const Bytes prefix = written_.front();
+    const size_t before = found.keys.size();
+    const bool is_sampled = std::ranges::count(found.keys, prefix, &SampledKey::prefix) > 0 ||
+                            std::ranges::count(sample, prefix, &Candidate::prefix) > 0;
+    if (!is_sampled) found.add_key(prefix);
+    if (is_sampled || found.keys.size() > before)
+      written_.push_back(prefix);
+    else
+      written_bytes_ -= prefix.size();
   }
   const uint64_t now_ms = term.node.data_time_ms();
   uint64_t oldest_ms = now_ms;
@@ -150,11 +173,7 @@ EvictionSample::Progress EvictionSample::add_to(std::vector<Candidate>& sample, 
 
 void EvictionSample::note_write(const Term& term, KeyView key) {
   const crdt::Replica& data = term.partition.data();
-  uint64_t all_bytes = 0;
-  for (uint8_t i = 0; is_sparse_ && i < kDatabases; ++i) all_bytes += data.database_bytes(i).value_or(0);
-  if (all_bytes <= 2 * std::max(term.node.topology.cache_share(key.database()),
-                                data.database_bytes(key.database()).value_or(0)))
-    return;
+  if (!is_sparse_ || !has_many_other_rows(term, key.database())) return;
   written_bytes_ +=
       written_.emplace_back(crdt::key_prefix(data.placement().place_in(data.partition(), key), key)).size();
   for (; written_bytes_ > kWrittenKeyBytesMax; written_.pop_front())

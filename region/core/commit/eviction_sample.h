@@ -28,7 +28,7 @@ class EvictionSample {
 
   // Adds the partition's next keys until the sample is complete.
   Progress add_to(std::vector<Candidate>& sample, const Term& term, uint8_t database);
-  // Keeps the key as a candidate for samples that find only the rows of other databases.
+  // Keeps the key as a candidate for samples that find mostly fences, or the rows of other databases.
   void note_write(const Term& term, KeyView key);
 
  private:

@@ -435,7 +435,8 @@ struct Horizon {  // Answers AskHorizon. Every future update is in `issued`, or 
   // `issued` includes all surviving updates of the regions that were declared dead in this topology revision
   // or an earlier one (rule 30).
   uint64_t revision = 0;
-  // A coordinator tells its followers that they may forget the fences in `seen` (rule 107; format 17).
+  // Between regions, this says that the sender's region has no hints. A coordinator tells its followers that
+  // they may forget the fences in `seen` (rule 107; format 17).
   bool ends_fences = false;
   void fields(auto& io) {
     io(partition, seen, issued);

@@ -87,7 +87,7 @@ class ChangeWalk {
       ChangeEntries entries(block->entries);
       while (const ChangeEntry* entry = entries.next()) {
         if (entry->fold && has_seen_strays(*entry->fold)) return ResetCause::synced;
-        if (may_lack_erased_keys(*entry)) return ResetCause::synced;
+        if (may_lack_erased_keys(*entry) && !canary("moved_reader_misses_range")) return ResetCause::synced;
         if (!cursor_.done.contains(entry->dot) && !report(*entry)) return ResetCause::none;
       }
       if (!minds_gaps) cursor_.done.join(block->clock);

@@ -8,6 +8,22 @@ namespace atolldb::region {
 
 namespace {
 bool asks_only_some() { return canary("horizon_by_some"); }
+bool ignores_absent_nodes() { return canary("fence_ignores_excluded_node"); }
+
+// A hint outlives the disk of the replica that has made its write, so the promises of the replicas say
+// nothing about that write. Each node of the region has to say that it has no hints, after the latest return
+// of any such node.
+bool may_have_hints(const Term& term) {
+  if (canary("fence_ignores_hints") || ignores_absent_nodes()) return false;
+  Instant returned{INT64_MIN}, heard = Instant::never();
+  for (const auto& [number, peer] : term.node.peers.all()) {
+    if (!peer.local) continue;
+    if (!peer.up || peer.hint_bytes > 0) return true;
+    returned = std::max(returned, peer.up_since);
+    heard = std::min(heard, peer.heard);
+  }
+  return term.work.hint_bytes > 0 || heard < returned;
+}
 }  // namespace
 
 // The answer needs promises from all replicas, so that no unknown update of an earlier coordinator can
@@ -18,7 +34,9 @@ std::optional<Horizon> Horizons::report(const crdt::DotSet& seen) {
   crdt::DotSet issued = term_.partition.data().clock();
   for (const auto& [dot, write] : term_.partition.conditional.pending()) issued.insert(dot);
   for (const Dot& dot : term_.reserved_dots) issued.insert(dot);
-  return Horizon{term_.partition.id, seen, std::move(issued), confirm_revision()};
+  // A fence proves that all nodes read `ends_fences`.
+  const bool ends_fences = !term_.partition.data().fences().empty() && !may_have_hints(term_);
+  return Horizon{term_.partition.id, seen, std::move(issued), confirm_revision(), ends_fences};
 }
 
 // Returns the latest topology revision that declared a region dead, if all replicas have voted for this epoch
@@ -84,6 +102,7 @@ void Horizons::on_answer(RegionId region, const Horizon& answer) {
   at->second = true;
   round_->found.issued.join(answer.issued);
   round_->found.revision = std::min(round_->found.revision, answer.revision);
+  round_->found.ends_fences = round_->found.ends_fences && answer.ends_fences;
   finish();
 }
 
@@ -102,14 +121,15 @@ void Horizons::finish() {
   const bool has_all_nodes = round_->began_with_all_nodes && !term_.node.revision.excludes_nodes();
   round_.reset();
   // Fences use this horizon. A node that is out of its ring may still return with weak writes (rule 41).
-  if (has_all_nodes || canary("fence_ignores_excluded_node")) {
+  if (has_all_nodes || ignores_absent_nodes()) {
     term_.horizon = found.seen;
     term_.horizon_at = term_.now();
-    found.ends_fences = !term_.partition.data().fences().empty();
-    // A committed conditional write may still have to be merged.
-    if (found.ends_fences && term_.partition.data().clock().covers(found.issued))
-      term_.partition.data().note_passed_fences(found.seen);
+  } else {
+    found.ends_fences = false;
   }
+  // A committed conditional write may still have to be merged.
+  if (found.ends_fences && term_.partition.data().clock().covers(found.issued))
+    term_.partition.data().note_passed_fences(found.seen);
   term_.partition.retire_given_up(found.revision, found.issued);
   for (const Follower& follower : term_.quorum.followers())
     if (term_.node.peers.up(follower.node)) term_.work.out.send(follower.node, found);

@@ -6,6 +6,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/deltas/packed_items.h"
 #include "crdt/replica/conflicts.h"
+#include "crdt/replica/key_fencing.h"
 #include "crdt/rows/row_key.h"
 #include "region/core/replica/predecessors.h"
 #include "region/core/replica/transaction_record.h"
@@ -32,7 +33,7 @@ bool is_blocking(const NodeState& node, const Partition& partition, const Entry&
 bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending& write,
                     const crdt::Delta& delta) {
   if (write.receipts.empty() || write.epoch != partition.epochs.entered() || delta.contexts.size() != 1 ||
-      delta.omitted > 0 || !partition.data().is_quiet())
+      delta.omitted > 0 || !partition.data().is_quiet(delta.key))
     return false;
   if (canary("pending_write_stays_fresh")) return true;
   const crdt::DotSet unseen = crdt::minus(partition.data().clock(), delta.contexts.front());
@@ -45,6 +46,14 @@ bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending
 // A logged write may use the reserve, because its keys can be neither read nor deleted until it is applied.
 bool has_room_to_apply(const NodeState& node) {
   return canary("full_disk_keeps_pending") ? node.store.has_room() : node.store.has_reserve();
+}
+
+// No update names the keys that the fence of a range erases (rule 107).
+void note_erasure(Partition& partition, Work& work, KeyView key, Instant now) {
+  if (canary("range_erases_unnoticed")) return;
+  partition.last_changes.note(key, partition.stamp());
+  work.watches.note_change(key, now);
+  work.tracked.note_change(partition.id, key);
 }
 
 // Turns the batch's only record into its shared record, and returns the update within that record.
@@ -260,11 +269,16 @@ void Partition::count_conflicts_at(KeyView key, const crdt::RowName& place) {
 void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
                       storage::Batch& batch, BytesView encoded, const SharedBytes& shared) {
   dirty_ = true;
+  std::vector<Key> more_keys = delta.more_keys();
+  if (const auto erased = crdt::keys_in_erased_ranges(data_, delta)) {
+    for (const Key& key : *erased) note_erasure(*this, work_, key, node_.now.monotonic);
+    if (!canary("read_passes_range")) more_keys.insert(more_keys.end(), erased->begin(), erased->end());
+  }
   merge_rows(delta, encoded, fresh, batch, shared);
   held_.rows.drain(batch);
   const Dot dot = delta.dot();
   request_ids.remember(request_id, dot, batch);
-  commits.enter(dot, delta.key, entry_stamp, delta.more_keys());
+  commits.enter(dot, delta.key, entry_stamp, more_keys);
   backlog.note_journalled(delta);
   if (!delta.fold) return;
   // A fold (rule 38) adds unused dots to the version vector. They have no keys, so they commit in bulk.

@@ -29,8 +29,9 @@ struct Host {
   size_t walked_max = kWalkedMax;  // This is at least 1.
   FoldPace folds;
   size_t key_stamp_slots =
-      size_t{1} << 20;            // KeyStamps has so many slots of 8 bytes. This is a power of two.
-  bool guards_plain_sets = true;  // the setting `guard_plain_sets` (rule 46)
+      size_t{1} << 20;  // KeyStamps has so many slots of 8 bytes. This is a power of two.
+  uint32_t written_format_max = UINT32_MAX;  // The node writes as if a peer read only this format.
+  bool guards_plain_sets = true;             // the setting `guard_plain_sets` (rule 46)
   // The setting `wait_for_clocks` (rule 67). If it is empty, a node waits only for the clocks of its region.
   std::optional<bool> waits_for_clocks;
   // The setting `return_wait_s` (rule 109). If it is empty, the wait depends on the cluster's first format.

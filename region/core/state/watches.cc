@@ -1,7 +1,5 @@
 #include "region/core/state/watches.h"
 
-#include <vector>
-
 namespace atolldb::region {
 
 uint64_t Watches::begin(KeyView key, Instant now) {
@@ -38,13 +36,6 @@ void Watches::claim(KeyView key, BytesView claimant, Instant now) {
 void Watches::release(KeyView key, BytesView claimant) {
   const auto at = by_key_.find(key);
   if (at != by_key_.end() && at->second->claimant == claimant) at->second->claimed_until = Instant{INT64_MIN};
-}
-
-void Watches::note_changes(const std::function<bool(KeyView)>& has_changed, Instant now) {
-  std::vector<Key> changed;
-  for (const Watched& watched : by_age_)
-    if (has_changed(watched.key)) changed.push_back(watched.key);
-  for (const Key& key : changed) invalidate(key, now);
 }
 
 void Watches::invalidate(KeyView key, Instant now) {

@@ -10,7 +10,6 @@
 // the release never hold, since they may have seen a part of the transaction.
 
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <unordered_map>
 
@@ -36,8 +35,6 @@ class Watches {
   void note_change(KeyView key, Instant now) {
     if (!by_age_.empty()) invalidate(key, now);
   }
-  // Reports a change of all keys that `has_changed` accepts.
-  void note_changes(const std::function<bool(KeyView)>& has_changed, Instant now);
   size_t size() const { return by_age_.size(); }
 
  private:

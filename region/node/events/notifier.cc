@@ -5,6 +5,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/extent_layers.h"
+#include "crdt/replica/key_fencing.h"
 #include "region/request/arguments.h"
 #include "region/request/request_own_keys.h"
 
@@ -333,6 +334,13 @@ void Notifier::before_merge(region::Partition& partition, const crdt::Delta& del
     if ((!section.parts.empty() || delta.omitted > 0) && !has_no_events(section.key) &&
         !crdt::only_tidies_layers(section.parts))
       led->merging[in_steps ? 1 : 0].push_back(begin_change(*led, partition, delta, section));
+  const auto erased = crdt::keys_in_erased_ranges(partition.data(), delta);
+  if (erased && !canary("range_has_no_events")) {
+    const std::vector<crdt::Part> no_parts;
+    for (const Key& key : *erased)
+      if (!has_no_events(key))
+        led->merging[in_steps ? 1 : 0].push_back(begin_change(*led, partition, delta, {key, no_parts}));
+  }
   led->list_removals.erase(delta.dot());
 }
 

@@ -11,6 +11,8 @@ namespace atolldb::diagnosis {
 namespace {
 
 constexpr uint64_t kOverLimitToldAfterMs = 60'000, kDatabaseTroubleToldForMs = 600'000;
+constexpr const char* kEndOutage =
+    "reconnect any absent region, and bring back or remove the nodes that are down";
 
 Json database_entry(const Json& node, uint8_t database) {
   if (const auto all = node.find("databases"); all != node.end())
@@ -93,7 +95,7 @@ Lines find_database_troubles(const Placement& placement, const Reports& nodes) {
   for (const DatabaseSummary& summary : survey_databases(placement, nodes)) {
     const uint8_t database = summary.settings.number;
     std::set<std::string> over, dropping;
-    bool has_oversized = false, has_refused = false;
+    bool has_oversized = false, has_refused = false, has_ranges = false, has_many_fences = false;
     for (const Json& node : nodes) {
       const Json entry = database_entry(node, database);
       const auto is_recent = [&entry](const char* age) {
@@ -103,6 +105,8 @@ Lines find_database_troubles(const Placement& placement, const Reports& nodes) {
         over.insert(node.value("node", ""));
       if (is_recent("fences_dropped_age_ms")) dropping.insert(node.value("node", ""));
       has_oversized |= is_recent("oversized_age_ms");
+      has_ranges |= entry.value("fenced_ranges", uint64_t{0}) > 0;
+      has_many_fences |= entry.value("partitions_over_fence_limit", uint64_t{0}) > 0;
       has_refused |= is_recent("refused_age_ms");
     }
     const std::string name = "database " + std::to_string(database);
@@ -129,13 +133,21 @@ Lines find_database_troubles(const Placement& placement, const Reports& nodes) {
                       " has refused writes with OOM in the last ten minutes: keep each key below " +
                       key_limit + (spares ? ", delete keys without a TTL or give them one" : "") + ", or " +
                       enlarge);
+    if (has_ranges)
+      lines.push_back(
+          "the cache in " + name +
+          " drops ranges of keys in all regions, because its fences have filled half of its size: " +
+          kEndOutage + ", or " + enlarge);
+    if (has_many_fences && spares)
+      lines.push_back("the fences of the volatile cache in " + name +
+                      " exceed half of its size, and grow for as long as a node or region is away: " +
+                      kEndOutage + ". If the disks run short, `atoll topology " + name +
+                      " --evict allkeys` bounds the fences, but lets the cache drop keys without a TTL");
     if (!dropping.empty())
       lines.push_back("some deletes in " + name + " may be undone by concurrent writes, because " +
                       joined(dropping) +
-                      " had no room for their fences in the last ten minutes: reconnect any absent region, "
-                      "bring back or remove the nodes that are out of their rings, "
-                      "and give full disks more space" +
-                      (is_cache ? ", or " + enlarge : ""));
+                      " had no room for their fences in the last ten minutes: give full disks more space, " +
+                      kEndOutage + (is_cache ? ", or " + enlarge : ""));
   }
   return lines;
 }

@@ -21,7 +21,7 @@ struct DatabaseSummary {
 std::vector<DatabaseSummary> survey_databases(const Placement& placement, const Reports& nodes);
 Json databases_json(const std::vector<DatabaseSummary>& databases);
 // Names the caches that stay above their limit or have lately met oversized keys or refused writes, and the
-// databases that have lately dropped fences.
+// databases whose fences have no room.
 Lines find_database_troubles(const Placement& placement, const Reports& nodes);
 
 }  // namespace atolldb::diagnosis

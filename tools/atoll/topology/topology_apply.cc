@@ -9,6 +9,7 @@
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/prompt.h"
 #include "tools/atoll/connect/known_cluster.h"
+#include "tools/atoll/topology/cache_ends.h"
 #include "tools/atoll/topology/database_reports.h"
 #include "tools/atoll/topology/topology_agreement.h"
 #include "tools/atoll/topology/topology_arrivals.h"
@@ -250,7 +251,7 @@ class Applying {
             (has_new_key ? ", put its new node.key in the place of the old one," : ",") +
             " and start it with this file where it is to be");
       }
-    return ok();
+    return await_ends_of_caches(known_, before, now_);
   }
 
   Status confirm_evictions(const Topology& file) {

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "tools/atoll/base/whole_file.h"
+#include "tools/atoll/topology/cache_ends.h"
 #include "tools/atoll/topology/topology_protection.h"
 #include "topology/agreement.h"
 #include "topology/copies/stamped_file.h"
@@ -212,6 +213,7 @@ std::vector<std::string> find_needs(const Revision& now, const Topology& file, c
   for (const auto& [node, status] : statuses) answering.insert(node);
   if (const std::string missing = find_missing(now, answering, dead.regions); !missing.empty())
     need("too few nodes answer to agree on a topology file (" + missing + "): start more of them");
+  need(need_of_ending_caches(now, file, statuses));
   const Topology known = now.with_leaving();
   for (const Region& region : file.regions) {
     if (is_gone(region) || !now.has_region(region.id)) continue;
