@@ -3,12 +3,13 @@ events_with_canaries = files(
   'events/due_keys.cc',
   'events/notifier.cc',
   'quorum_survey.cc',
+  'readiness.cc',
   'return_gate.cc',
 )
 events_lib = static_library('events', events_with_canaries,
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [pch['core'], region_core_dep, services_dep])
+  dependencies: [pch['core'], region_core_dep, services_dep, wan_core_dep])
 node_lib = static_library('node',
   'admission.cc',
   'audit_port.cc',
@@ -26,7 +27,6 @@ node_lib = static_library('node',
   'races/grant_log.cc',
   'races/race_detector.cc',
   'races/race_records.cc',
-  'readiness.cc',
   'region_report.cc',
   'report.cc',
   'service_port.cc',
