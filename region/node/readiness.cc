@@ -38,8 +38,12 @@ bool is_healthy(const region::HealthSigns& health) {
   return health.is_ready() && !health.lacks_quorums && fault_of(health) == HealthReason::none;
 }
 
+bool contains(const std::vector<RegionId>& regions, RegionId region) {
+  return std::ranges::count(regions, region) > 0;
+}
+
 void add_region(std::vector<RegionId>& regions, RegionId region) {
-  if (std::ranges::count(regions, region) == 0) regions.push_back(region);
+  if (!contains(regions, region)) regions.push_back(region);
 }
 }  // namespace
 
@@ -64,11 +68,8 @@ void Readiness::update(std::optional<bool> serves_all) {
   if (!state.has_other_regions())
     gate_.confirm();
   else if (down == HealthReason::none && !quorums.lacks_all)
-    advance_return(others);
-
+    health.absent_regions = static_cast<uint16_t>(advance_return(others));
   health.is_provisional = !gate_.is_confirmed();
-  if (!gate_.is_open() && down == HealthReason::none && !quorums.lacks_all)
-    health.absent_regions = static_cast<uint16_t>(absent_regions(others));
 
   HealthReason avoid = why_unfit();
   if (avoid != HealthReason::none)
@@ -108,6 +109,7 @@ Readiness::Others Readiness::survey_peers() const {
     } else if (!has_feature(peer, region::Feature::health)) {
       // An older node is ready whatever its lag.
       out.heard.own_region_is_confirmed |= peer.local && peer.vote;
+      if (!peer.local) add_region(out.mixed_regions, peer.region);
     } else if (peer.local) {
       const bool is_open = !peer.health.is_out() && !peer.health.lacks_quorums;
       out.heard.own_region_serves |= is_open;
@@ -123,15 +125,6 @@ Readiness::Others Readiness::survey_peers() const {
   }
   out.heard.other_region_serves = !out.serving_regions.empty();
   return out;
-}
-
-// Returns nothing if no region serves, because nobody would pass on any writes then.
-uint64_t Readiness::absent_regions(const Others& others) const {
-  uint64_t regions = 0;
-  for (const RegionId region : node_.state().present)
-    if (region != node_.state().region && std::ranges::count(others.serving_regions, region) == 0)
-      regions |= wan::Shipments::bit_of(region);
-  return others.serving_regions.empty() || canary("absent_region_is_forgotten") ? 0 : regions;
 }
 
 // The merge of a large update also silences a node, but that is load, and no outage.
@@ -150,44 +143,78 @@ HealthReason Readiness::why_down(const QuorumSurvey::Quorums& quorums, const Oth
   return lacks_some && others.heard.other_region_serves ? HealthReason::partial_quorum : HealthReason::none;
 }
 
-void Readiness::advance_return(const Others& others) {
+// Returns the regions whose writes the serving regions should pass on.
+uint64_t Readiness::advance_return(const Others& others) {
   const region::NodeState& state = node_.state();
   if (state.own.start <= 1 && !state.own.joining) gate_.note_first_start();
-  gate_.advance(state.now.monotonic, others.heard,
-                gate_.is_confirmed() ? ReturnGate::Progress() : progress_of_return(others));
-  if (gate_.is_confirmed() || gate_.since_return(state.now.monotonic) < return_wait()) return;
+  if (gate_.is_confirmed()) {
+    gate_.advance(state.now.monotonic, others.heard, {});
+    return 0;
+  }
+  const std::vector<RegionId> missed = regions_with_missed_writes();
+  const uint64_t absent = absent_regions(others, missed);
+  gate_.advance(state.now.monotonic, others.heard, progress_of_return(others, missed, absent));
+  if (gate_.is_confirmed()) return 0;
+  if (gate_.since_return(state.now.monotonic) < return_wait()) return absent;
   if (gate_.why_closed() == HealthReason::region_behind)
     state.note(
         LogLevel::warn,
         "the region has not caught up within return_wait_s, and reports that it is ready with old data");
   gate_.confirm();
+  return 0;
 }
 
 // The moment of the return is converted at each call, because a restarted node may still correct its time.
-ReturnGate::Progress Readiness::progress_of_return(const Others& others) const {
+uint64_t Readiness::returned_at_ms() const {
   const region::NodeState& state = node_.state();
-  const Duration waited = gate_.since_return(state.now.monotonic);
-  const auto waited_ms = static_cast<uint64_t>(waited.as_millis());
-  const uint32_t partitions = state.topology.placement.partitions;
-  const auto shipped = streams_.shipments().until_ms(partitions);
-  const auto has_writes_of = [&](RegionId region) {
-    const auto until = std::ranges::find(shipped, region, &std::pair<RegionId, uint64_t>::first);
-    return region == state.region ||
-           (until != shipped.end() && until->second + waited_ms >= state.agreed_time_ms());
-  };
-  const uint64_t absent = absent_regions(others);
-  const auto has_all_from = [&](RegionId region) {
-    return has_writes_of(region) && streams_.shipments().has_passed_on(region, absent, partitions);
+  return state.agreed_time_ms() - static_cast<uint64_t>(gate_.since_return(state.now.monotonic).as_millis());
+}
+
+// Returns the other regions that have not reported that all their writes from before the return are here.
+std::vector<RegionId> Readiness::regions_with_missed_writes() const {
+  const region::NodeState& state = node_.state();
+  std::vector<RegionId> regions = state.present;
+  std::erase(regions, state.region);
+  for (const auto& [region, until_ms] : streams_.shipments().until_ms(state.topology.placement.partitions))
+    if (until_ms >= returned_at_ms()) std::erase(regions, region);
+  return regions;
+}
+
+// Returns the bits of the regions whose missed writes have to come through a serving region.
+uint64_t Readiness::absent_regions(const Others& others, const std::vector<RegionId>& missed) const {
+  if (others.serving_regions.empty() || canary("absent_region_is_forgotten")) return 0;
+  uint64_t regions = 0;
+  for (const RegionId region : missed)
+    if (!contains(others.serving_regions, region)) regions |= wan::Shipments::bit_of(region);
+  for (const topology::RegionState& other : node_.state().revision.regions)
+    if (other.step == topology::RegionStep::levelling && !canary("departed_region_is_forgotten"))
+      regions |= wan::Shipments::bit_of(other.region);
+  return regions;
+}
+
+ReturnGate::Progress Readiness::progress_of_return(const Others& others, const std::vector<RegionId>& missed,
+                                                   uint64_t absent) const {
+  const region::NodeState& state = node_.state();
+  const uint64_t since_ms = canary("old_relay_counts") ? 1 : returned_at_ms();
+  // An older node ignores the request to pass writes on.
+  const auto is_relaying = [&](RegionId region) {
+    return !contains(others.mixed_regions, region) &&
+           !streams_.shipments().has_passed_on(region, absent, since_ms, state.topology.placement.partitions);
   };
   const auto is_far_ahead = [&](RegionId region) {
-    return !has_writes_of(region) &&
-           (canary("silence_closes_gate") ? streams_.excess_lag_ms(region) >= kCaughtUpLagMs
-                                          : streams_.reports_backlog(region, waited));
+    return contains(missed, region) &&
+           (canary("silence_closes_gate")
+                ? streams_.excess_lag_ms(region) >= kCaughtUpLagMs
+                : streams_.reports_backlog(region, gate_.since_return(state.now.monotonic)));
   };
-  return {.has_caught_up = lag_ms_ && *lag_ms_ < kCaughtUpLagMs &&
-                           std::ranges::all_of(others.serving_regions, has_all_from),
-          .has_all_writes = std::ranges::all_of(state.present, has_writes_of),
-          .is_far_behind = std::ranges::any_of(others.confirmed_regions, is_far_ahead)};
+  const bool has_served_writes = std::ranges::none_of(others.serving_regions, [&](RegionId region) {
+    return contains(missed, region) || is_relaying(region);
+  });
+  const bool follows_confirmed = !others.confirmed_regions.empty() && !canary("relay_never_confirms");
+  return {.has_caught_up = has_served_writes && lag_ms_ && *lag_ms_ < kCaughtUpLagMs,
+          .is_complete = has_served_writes && (missed.empty() || follows_confirmed),
+          .is_far_behind = std::ranges::any_of(others.confirmed_regions, is_far_ahead),
+          .awaits_relay = std::ranges::any_of(others.confirmed_regions, is_relaying)};
 }
 
 std::optional<uint64_t> Readiness::lag_behind_ms(const std::vector<RegionId>& regions) const {

@@ -46,15 +46,19 @@ class Readiness {
     ReturnGate::Heard heard;
     std::vector<RegionId> serving_regions;    // This does not include the node's own region.
     std::vector<RegionId> confirmed_regions;  // These serving regions are not provisional.
+    std::vector<RegionId> mixed_regions;      // These other regions have running nodes before format 17.
     bool has_healthy_node = false;
   };
 
   Others survey_peers() const;
-  uint64_t absent_regions(const Others& others) const;
   bool has_paused();
   region::HealthReason why_down(const QuorumSurvey::Quorums& quorums, const Others& others);
-  void advance_return(const Others& others);
-  ReturnGate::Progress progress_of_return(const Others& others) const;
+  uint64_t advance_return(const Others& others);
+  uint64_t returned_at_ms() const;
+  std::vector<RegionId> regions_with_missed_writes() const;
+  uint64_t absent_regions(const Others& others, const std::vector<RegionId>& missed) const;
+  ReturnGate::Progress progress_of_return(const Others& others, const std::vector<RegionId>& missed,
+                                          uint64_t absent) const;
   std::optional<uint64_t> lag_behind_ms(const std::vector<RegionId>& regions) const;
   Duration return_wait() const;
   region::HealthReason why_unfit() const;

@@ -14,6 +14,8 @@ constexpr Duration kListenFor = Duration::seconds(3);
 constexpr Duration kServingRegionGoneAfter = Duration::seconds(2);
 // After a pause or a cut, the first heartbeats may have been queued, and describe the time before the outage.
 constexpr Duration kHeartbeatsFreshAfter = Duration::seconds(1);
+// A relay that has nothing to pass on ends within this time.
+constexpr Duration kRelayIsBacklogAfter = Duration::seconds(4);
 constexpr Duration kHoldMax = Duration::seconds(30), kOutageRepeatsWithin = Duration::seconds(60);
 }  // namespace
 
@@ -26,6 +28,7 @@ void ReturnGate::note_outage(Instant now) {
     hold_ = repeats ? std::min(hold_ * 2, kHoldMax) : kHoldMin;
   }
   returned_at_.reset();
+  relay_awaited_since_.reset();
   outage_seen_ = now;
   why_closed_ = HealthReason::listening;
   is_confirmed_ = false;
@@ -41,25 +44,32 @@ void ReturnGate::advance(Instant now, const Heard& heard, const Progress& progre
   if (heard.other_region_serves) serving_heard_ = now;
   if (is_confirmed_) return;
   if (heard.own_region_is_confirmed && has_fresh_heartbeats(now)) return confirm();
+  if (!progress.awaits_relay)
+    relay_awaited_since_.reset();
+  else if (!relay_awaited_since_)
+    relay_awaited_since_ = now;
+  const bool is_far_behind =
+      progress.is_far_behind ||
+      (now - relay_awaited_since_.value_or(now) >= kRelayIsBacklogAfter && !canary("slow_relay_is_ignored"));
   if (!is_open())
-    why_closed_ = judge(now, heard, progress);
-  else if (progress.is_far_behind && !canary("provisional_gate_stays_open"))
+    why_closed_ = judge(now, heard, progress.has_caught_up, is_far_behind);
+  else if (is_far_behind && !canary("provisional_gate_stays_open"))
     why_closed_ = HealthReason::region_behind;
   else if (heard.own_region_is_behind && !heard.other_region_serves)
     why_closed_ = HealthReason::listening;  // Another node of this region hears more than this node.
-  if (is_open() && progress.has_all_writes) confirm();
+  if (is_open() && progress.is_complete) confirm();
 }
 
 bool ReturnGate::has_fresh_heartbeats(Instant now) const {
   return !outage_seen_ || since_return(now) >= kHeartbeatsFreshAfter || canary("queued_health_counts");
 }
 
-HealthReason ReturnGate::judge(Instant now, const Heard& heard, const Progress& progress) const {
+HealthReason ReturnGate::judge(Instant now, const Heard& heard, bool has_caught_up,
+                               bool is_far_behind) const {
   const Duration waited = since_return(now);
   const bool is_fresh = has_fresh_heartbeats(now);
   if (heard.own_region_serves && !is_fresh) return HealthReason::listening;
-  if (heard.own_region_serves && !progress.is_far_behind && !heard.own_region_is_behind)
-    return HealthReason::none;
+  if (heard.own_region_serves && !is_far_behind && !heard.own_region_is_behind) return HealthReason::none;
   if (!heard.other_region_serves) {
     const bool has_listened = (waited >= kListenFor || (heard.hears_all_regions && is_fresh)) &&
                               now - serving_heard_ >= kServingRegionGoneAfter;
@@ -69,7 +79,7 @@ HealthReason ReturnGate::judge(Instant now, const Heard& heard, const Progress& 
                                                                                     : HealthReason::listening;
   }
   if (waited < hold_ && hold_ > kHoldMin) return HealthReason::unstable;
-  if (!progress.has_caught_up && !canary("region_returns_behind")) return HealthReason::region_behind;
+  if (!has_caught_up && !canary("region_returns_behind")) return HealthReason::region_behind;
   // A restarted node has forgotten the earlier outages, so it follows the nodes that remember them. It does
   // not report `unstable` itself, because two such nodes would wait for each other.
   return waited < hold_ || heard.own_region_is_unstable ? HealthReason::listening : HealthReason::none;

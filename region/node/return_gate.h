@@ -4,7 +4,8 @@
 // not come back before this region has those writes. Readiness owns the gate.
 //
 // A gate that opens without the writes of some region is *provisional*. It closes again if that region turns
-// out to be serving, and becomes *confirmed* once the writes have arrived.
+// out to be serving. It becomes *confirmed* once it has the writes of all regions, or has caught up with a
+// confirmed region.
 //
 // Invariants:
 // - Only an outage closes a confirmed gate. Lag and cuts between regions never do.
@@ -33,9 +34,10 @@ class ReturnGate {
   };
   // The *missed writes* are those that other regions have accepted before the return (see since_return()).
   struct Progress {
-    bool has_caught_up = false;   // The region has the missed writes that serving regions hold, and no lag.
-    bool has_all_writes = false;  // The region has the missed writes of all regions.
-    bool is_far_behind = false;   // A confirmed region reports a backlog that includes missed writes.
+    bool has_caught_up = false;  // The region has the missed writes that serving regions hold, and no lag.
+    bool is_complete = false;    // The region has those writes, and no other region needs to be waited for.
+    bool is_far_behind = false;  // A confirmed region reports a backlog that includes missed writes.
+    bool awaits_relay = false;   // A confirmed region has yet to pass on the writes of absent regions.
   };
 
   // A new node has had no outage, so it need not prove that it is stable.
@@ -58,15 +60,16 @@ class ReturnGate {
  private:
   static constexpr Duration kHoldMin = Duration::seconds(2);
 
-  region::HealthReason judge(Instant now, const Heard& heard, const Progress& progress) const;
+  region::HealthReason judge(Instant now, const Heard& heard, bool has_caught_up, bool is_far_behind) const;
   bool has_fresh_heartbeats(Instant now) const;
 
   region::HealthReason why_closed_ = region::HealthReason::listening;
   bool is_confirmed_ = false;
-  std::optional<Instant> returned_at_;    // This is empty until the node has a quorum again.
-  std::optional<Instant> outage_seen_;    // An outage of this process has last been noted at this time.
-  Instant serving_heard_{INT64_MIN / 2};  // Another region was last known to serve at this time.
-  Duration hold_ = kHoldMin;              // While another region serves, a return takes at least this long.
+  std::optional<Instant> returned_at_;          // This is empty until the node has a quorum again.
+  std::optional<Instant> outage_seen_;          // An outage of this process has last been noted at this time.
+  std::optional<Instant> relay_awaited_since_;  // See Progress::awaits_relay.
+  Instant serving_heard_{INT64_MIN / 2};        // Another region was last known to serve at this time.
+  Duration hold_ = kHoldMin;  // While another region serves, a return takes at least this long.
 };
 
 }  // namespace atolldb::node

@@ -58,8 +58,8 @@ struct HealthSigns {
   bool has_expired_certificate = false;
   bool lacks_quorums = false;   // At least one partition of the region has no quorum.
   bool is_provisional = false;  // The region may still lack writes that it has missed (node::ReturnGate).
-  // A returning node hears no serving node in these regions (wan::Shipments::bit_of()), so it asks the
-  // serving regions to pass on their writes.
+  // A returning or provisional node hears no serving node in these regions (wan::Shipments::bit_of()), so it
+  // asks the serving regions to pass on their writes.
   uint16_t absent_regions = 0;
 
   bool is_ready() const { return state == HealthState::serving; }

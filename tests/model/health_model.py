@@ -6,7 +6,8 @@ from before its return, and only while it hears a serving region. If it opens wi
 `provisional`, and steps back when it hears a confirmed region. Heartbeats may be late, and links may be cut.
 
 A second model has three regions, and follows one return. The third region may be dead or cut off, so the serving
-region passes on its writes. It owes only the writes that it had when it was asked."""
+region passes on its writes in rounds. A round offers the writes that the serving region had when the round began. A
+short pause begins the return again, and the serving region does not notice that."""
 
 import sys
 from itertools import permutations
@@ -29,6 +30,8 @@ MUTATIONS = {
     "provisional regions step back for each other": "a cut",
     "a region waits only for the writes of the regions that it hears": THREE_REGIONS,
     "a report counts although it ignores the request": THREE_REGIONS,
+    "a round from before the return counts": THREE_REGIONS,
+    "the first round is the last": THREE_REGIONS,
 }
 
 
@@ -125,12 +128,24 @@ class Relay(NamedTuple):
     at_survivor: int = 0
     at_home: int = 0
     home: str = DOWN
-    missed: int = 0  # The survivor had so many writes when the return began.
+    returns: int = 0  # This counter stands for the clock, by which reports are compared with the return.
+    missed: int = 0  # The survivor had this many writes when the return began.
     hears_third: bool = True
-    owed: Optional[int] = None  # The survivor has been asked, and had so many writes then.
+    offered: Optional[int] = None  # The survivor had this many writes when its current round began.
+    round_began: int = 0
+    passed: int = 0  # The survivor's latest completed round began at this time.
     has_third_reported: bool = False
-    has_survivor_reported: bool = False
-    is_passed_on: bool = False
+    reported: Optional[int] = None  # The survivor's latest report gave this value of `passed`.
+
+
+def relay_rounds(state: Relay, mutation: str) -> Iterator[Tuple[str, Relay]]:
+    has_ended = state.passed == state.round_began and mutation != "the first round is the last"
+    if state.offered is None or has_ended:
+        yield "begin a round", state._replace(offered=state.at_survivor, round_began=state.returns)
+    if state.offered is not None:
+        yield "replicate by a sync", state._replace(at_home=max(state.at_home, state.offered))
+        if state.at_home >= state.offered:
+            yield "hear the confirmation", state._replace(passed=state.round_began)
 
 
 def relay_moves(state: Relay, mutation: str) -> Iterator[Tuple[str, Relay]]:
@@ -138,26 +153,26 @@ def relay_moves(state: Relay, mutation: str) -> Iterator[Tuple[str, Relay]]:
         yield "write", state._replace(written=state.written + 1)
     yield "replicate to the survivor", state._replace(at_survivor=state.written)
     yield "lose the third region", state._replace(hears_third=False)
-    if state.home == DOWN:
-        yield "recover", state._replace(home=RETURNING, missed=state.at_survivor)
+    if state.home != PROVISIONAL and state.returns < 2:
+        yield "recover", state._replace(home=RETURNING, returns=state.returns + 1, missed=state.at_survivor,
+                                        has_third_reported=False)
     if state.home != RETURNING:
         return
     if state.hears_third:
         yield "replicate home", state._replace(at_home=state.written, has_third_reported=True)
-    elif state.owed is None:
-        yield "hear the request", state._replace(owed=state.at_survivor)
     else:
-        yield "replicate by a sync", state._replace(at_home=max(state.at_home, state.at_survivor))
-    is_paid = state.at_home >= state.owed if state.owed is not None else "ignores the request" in mutation
-    yield "hear a report", state._replace(has_survivor_reported=True, is_passed_on=is_paid)
-    has_third = state.has_third_reported if state.hears_third else state.is_passed_on or "that it hears" in mutation
-    if state.has_survivor_reported and has_third:
+        yield from relay_rounds(state, mutation)
+    ignores = state.offered is None and "ignores the request" in mutation
+    yield "hear a report", state._replace(reported=state.returns if ignores else state.passed)
+    needed = {"a round from before the return counts": 1,
+              "a region waits only for the writes of the regions that it hears": 0}.get(mutation, state.returns)
+    if state.reported is not None and (state.has_third_reported or not state.hears_third and state.reported >= needed):
         require(state.at_home >= state.missed, "a region returns without writes that the serving region had")
         yield "open", state._replace(home=PROVISIONAL)
 
 
 def check(scenario: str, mutation: str) -> None:
-    fair = ("hear", "replicate", "open")
+    fair = ("hear", "replicate", "begin", "open")
     if scenario == THREE_REGIONS:
         graph = Graph(Relay(), lambda state: relay_moves(state, mutation))
         graph.require_progress(lambda state: state.home != RETURNING, fair)

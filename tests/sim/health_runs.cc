@@ -4,6 +4,7 @@
 #include <initializer_list>
 
 #include "tests/sim/stage.h"
+#include "topology/places.h"
 
 namespace atolldb::sim {
 namespace {
@@ -73,6 +74,36 @@ class OutageStage : public Stage {
   }
 
   const uint32_t abroad;
+};
+
+// Three regions. The first region is dead, and has missed writes of the second region that the third region
+// has.
+class RelayStage : public OutageStage {
+ public:
+  static constexpr uint32_t kSurvivor = 6;
+
+  RelayStage(uint64_t seed, int values) : OutageStage(options(seed, 3, 3)) {
+    set(0, "stock", "1");
+    kill({0, 1, 2});
+    write_backlog(values);
+    await_at_survivor("2");
+  }
+
+  void await_at_survivor(const std::string& stock) {
+    expect(wait([&] { return call(kSurvivor, {.op = region::Op::get, .key = "stock"}).value == stock; }),
+           "the third region lacks the writes");
+    world.run_for(Duration::seconds(3));
+  }
+  void cut_from_writer(bool is_cut) {
+    for (uint32_t from = abroad; from < kSurvivor; ++from)
+      for (uint32_t to = 0; to < abroad; ++to) is_cut ? world.cut(from, to) : world.join(from, to);
+  }
+  void expect_return_with(const std::string& stock) {
+    expect(world.run_until([&] { return count(HealthState::serving) > 0; }, Duration::seconds(28)),
+           "a region that hears only one other region does not return");
+    expect(call(0, {.op = region::Op::get, .key = "stock"}).value == stock,
+           "a region is ready without writes that a serving region has");
+  }
 };
 
 }  // namespace
@@ -221,23 +252,80 @@ void deaf_node_returns(uint64_t seed) {
 
 void third_region_is_absent(uint64_t seed) {
   for (const bool is_dead : {true, false}) {
-    OutageStage at(Stage::options(seed, 3, 3));
-    const uint32_t survivor = 6;
-    at.set(0, "stock", "1");
-    at.kill({0, 1, 2});
-    at.write_backlog(is_dead ? 100 : 30);
-    expect(at.wait([&] { return at.call(survivor, {.op = region::Op::get, .key = "stock"}).value == "2"; }),
-           "the third region lacks the writes");
-    at.world.run_for(Duration::seconds(3));
+    RelayStage at(seed, is_dead ? 100 : 30);
     if (is_dead) at.kill({3, 4, 5});
-    for (uint32_t from = 3; from < survivor; ++from)
-      for (uint32_t to = 0; to < 3; ++to) at.world.cut(from, to);
+    at.cut_from_writer(true);
     at.start({0, 1, 2});
-    expect(at.world.run_until([&] { return at.count(HealthState::serving) > 0; }, Duration::seconds(28)),
-           "a region that hears only one other region does not return");
-    expect(at.call(0, {.op = region::Op::get, .key = "stock"}).value == "2",
-           "a region is ready without writes that a serving region has");
+    at.expect_return_with("2");
   }
+}
+
+void third_region_is_given_up(uint64_t seed) {
+  RelayStage at(seed, 100);
+  at.kill({3, 4, 5});
+  at.start({0, 1, 2});
+  at.world.run_for(Duration::seconds(2));
+  topology::Topology file = at.world.revision().target();
+  vacate(file, RegionId{1});
+  expect(at.world.apply(file, seed, {RegionId{1}}), "the region cannot be given up");
+  at.expect_return_with("2");
+}
+
+void third_region_comes_back(uint64_t seed) {
+  RelayStage at(seed, 10);
+  // The second region dies with writes that no other region has.
+  for (uint32_t from = at.abroad; from < RelayStage::kSurvivor; ++from)
+    for (uint32_t to = RelayStage::kSurvivor; to < at.world.machines(); ++to) at.world.cut(from, to);
+  at.write_backlog(50);
+  at.kill({3, 4, 5});
+  at.start({0, 1, 2});
+  at.expect_return_with("2");
+  at.world.run_for(Duration::seconds(2));
+  expect(!at.world.engine(0).health().is_provisional, "a region that has caught up stays provisional");
+  at.start({3, 4, 5});
+  at.expect_in_service(20, "when a dead region comes back");
+}
+
+void relay_follows_cut(uint64_t seed) {
+  RelayStage at(seed, 100);
+  at.kill({3, 4, 5});
+  for (uint32_t i = 0; i < 3; ++i) at.cut_from_abroad(i, true);
+  at.start({0, 1, 2});
+  expect(at.reaches(0, HealthState::serving, 8), "a region that is cut off is not ready (G2)");
+  for (uint32_t i = 0; i < 3; ++i) at.cut_from_abroad(i, false);
+  expect(at.world.run_until([&] { return at.count(HealthState::returning) == 3; }, Duration::seconds(8)),
+         "a region keeps its applications although a serving region has the writes of a dead region");
+  at.expect_return_with("2");
+}
+
+void pause_interrupts_relay(uint64_t seed) {
+  OutageStage at(Stage::options(seed, 3, 3));
+  const uint32_t writer = 6;
+  const auto cut_writer_from = [&](uint32_t first, bool is_cut) {
+    for (uint32_t from = writer; from < at.world.machines(); ++from)
+      for (uint32_t to = first; to < first + 3; ++to)
+        is_cut ? at.world.cut(from, to) : at.world.join(from, to);
+  };
+  at.kill({0, 1, 2});
+  cut_writer_from(0, true);
+  cut_writer_from(at.abroad, true);
+  at.write_backlog(50);
+  for (int i = 0; i < 150; ++i) at.set(writer, "photo " + std::to_string(i), Bytes(100'000, 'y'));
+  at.set(writer, "price", "2");
+  // The backlog keeps the region returning after a relay that has nothing to pass on.
+  at.start({0, 1, 2});
+  at.world.run_for(Duration::seconds(4));
+  expect(at.count(HealthState::returning) == 3, "the backlog was too small");
+  for (uint32_t i = 0; i < 3; ++i) at.world.pause(i);
+  cut_writer_from(at.abroad, false);
+  at.world.run_for(Duration::millis(3'300));
+  expect(at.call(at.abroad, {.op = region::Op::get, .key = "price"}).value == "2", "the pause was too short");
+  at.kill({6, 7, 8});
+  for (uint32_t i = 0; i < 3; ++i) at.world.resume(i);
+  expect(at.world.run_until([&] { return at.count(HealthState::serving) > 0; }, Duration::seconds(50)),
+         "a paused region does not return");
+  expect(at.call(0, {.op = region::Op::get, .key = "price"}).value == "2",
+         "a region is ready without writes that a serving region got during its pause");
 }
 
 void cut_follows_start(uint64_t seed) {

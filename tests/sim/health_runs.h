@@ -24,6 +24,14 @@ void return_is_cut_off(uint64_t seed);
 void deaf_node_returns(uint64_t seed);
 // A region returns with the writes of a dead or unreachable region, which a third region passes on.
 void third_region_is_absent(uint64_t seed);
+// The return also waits for the writes of a dead region that an operator gives up meanwhile.
+void third_region_is_given_up(uint64_t seed);
+// A region that has caught up stays ready when a dead region comes back with further writes.
+void third_region_comes_back(uint64_t seed);
+// A region that became ready during a cut steps back while it fetches the writes of a dead region.
+void relay_follows_cut(uint64_t seed);
+// After a short pause, a returning region waits for a new round of the relay.
+void pause_interrupts_relay(uint64_t seed);
 // A cut that begins just after a start, while a region is still provisional, takes no region out of service.
 void cut_follows_start(uint64_t seed);
 // A region whose quorum comes and goes every 5 s returns at most three times in two minutes.

@@ -185,14 +185,15 @@ struct Shipped {
   // All updates from before this agreed time are acknowledged, or have left in parcels for `sent_to`.
   uint64_t sent_until_ms = 0;
   std::vector<NodeNumber> sent_to = {};
-  // The receiver has the updates of these third regions that the sender had when it was asked (rule 109).
+  // The receiver has all updates of the third regions `passed_on` that the sender had at this agreed time.
   uint64_t passed_on = 0;
+  uint64_t passed_until_ms = 0;
   static constexpr uint64_t kUnknownLag = UINT64_MAX;  // The sender is older than format 16.
   void fields(auto& io) {
     io(until_ms, partitions);
     io.behind(lag_ms != kUnknownLag, lag_ms, is_partial);
     io.behind(sent_until_ms != 0 || passed_on != 0, sent_until_ms, sent_to);
-    io.behind(passed_on != 0, passed_on);
+    io.behind(passed_on != 0, passed_on, passed_until_ms);
   }
 };
 // Asks for a Reached as soon as the receiver's region has committed `dots` (confirmations.h).

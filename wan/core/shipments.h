@@ -39,6 +39,7 @@ class Shipments {
       if (m.until_ms > known.until_ms || known.until_ms - m.until_ms > kSetBackMs)
         known.until_ms = m.until_ms;
       known.passed_on = m.passed_on;
+      known.passed_until_ms = m.passed_until_ms;
     }
   }
 
@@ -52,13 +53,15 @@ class Shipments {
     return out;
   }
 
-  // Returns whether `from` has passed on the updates of all `regions` (see bit_of()), in all `partitions`.
-  bool has_passed_on(RegionId from, uint64_t regions, uint32_t partitions) const {
+  // Returns whether `from` has passed on all updates of `regions` (see bit_of()) that it had at `since_ms`.
+  bool has_passed_on(RegionId from, uint64_t regions, uint64_t since_ms, uint32_t partitions) const {
     if (regions == 0) return true;
+    const auto is_complete = [&](const Report& one) {
+      return (one.passed_on & regions) == regions && one.passed_until_ms >= since_ms;
+    };
     const auto at = reports_.find(from);
     return at != reports_.end() && at->second.size() >= partitions &&
-           std::ranges::all_of(std::span(at->second).first(partitions),
-                               [&](const Report& one) { return (one.passed_on & regions) == regions; });
+           std::ranges::all_of(std::span(at->second).first(partitions), is_complete);
   }
 
  private:
@@ -68,6 +71,7 @@ class Shipments {
   struct Report {
     uint64_t until_ms = 0;
     uint64_t passed_on = 0;
+    uint64_t passed_until_ms = 0;
   };
   std::map<RegionId, std::vector<Report>> reports_;  // by partition
 };

@@ -11,7 +11,7 @@
 namespace atolldb::wan {
 
 namespace {
-constexpr Duration kOfferEvery = Duration::millis(500);
+constexpr Duration kOfferEvery = Duration::millis(500), kRelayRoundEvery = Duration::seconds(2);
 }  // namespace
 
 void Streams::tell_of_silent_regions() {
@@ -32,28 +32,41 @@ void Streams::tell_of_silent_regions() {
   }
 }
 
-// Offers a returning region the updates of `regions`, and returns whether it has them. Only the updates from
-// before its request are owed, so a region that goes on writing cannot delay the return. The first offer
-// waits, because the connections of a new process come up one after the other.
-bool Streams::pass_on(const Key& key, uint64_t regions) {
+// Offers a returning region the updates of `regions`. Returns a time such that the region has all those
+// updates that were committed here by then, or 0. Each round offers a fixed set, so a third region that goes
+// on writing cannot delay the return. Further rounds follow, because the region may have had another short
+// outage.
+uint64_t Streams::pass_on(const Key& key, uint64_t regions) {
   const auto at = sending_.find(key);
-  if (at == sending_.end() || !at->second.open) return false;
+  if (at == sending_.end() || !at->second.open) return 0;
   Sending& sending = at->second;
-  if (const uint64_t before = std::exchange(sending.asked_regions, regions); before != regions) {
-    const bool has_grown = (regions & ~before) != 0;
-    if (has_grown) sending.next_offer = now_.monotonic + kOfferEvery;
-    sending.owed =
-        crdt::restrict_to(has_grown ? port_.committed(key.first) : sending.owed, [&](const Actor& actor) {
-          const RegionId writer = port_.region_of(actor.node);
-          return writer != port_.region() && (Shipments::bit_of(writer) & regions) != 0;
-        });
+  Relay& relay = sending.relay;
+  const auto is_requested = [&](const Actor& actor) {
+    const RegionId writer = port_.region_of(actor.node);
+    return writer != port_.region() && (Shipments::bit_of(writer) & regions) != 0;
+  };
+  const uint64_t before = std::exchange(relay.regions, regions);
+  const bool has_grown = (regions & ~before) != 0;
+  if (has_grown) {
+    relay.passed_ms = 0;
+    // The first offer waits, because the connections of a new process come up one after the other.
+    relay.next_offer = now_.monotonic + kOfferEvery;
+  } else if (regions != before) {
+    relay.offered = crdt::restrict_to(relay.offered, is_requested);
   }
-  if (regions == 0 || sending.holds.covers(sending.owed)) return true;
-  if (now_.monotonic >= sending.next_offer) {
-    sending.next_offer = now_.monotonic + kOfferEvery;
-    send(sending.target, Exchange{key.first, sending.owed});
+  if (regions == 0) return 0;
+  if (has_grown || (relay.passed_ms == relay.round_ms && now_.monotonic >= relay.next_round)) {
+    relay.offered = crdt::restrict_to(port_.committed(key.first), is_requested);
+    relay.round_ms = port_.agreed_time_ms(now_);
+    relay.next_round = now_.monotonic + kRelayRoundEvery;
   }
-  return false;
+  if (sending.holds.covers(relay.offered)) {
+    relay.passed_ms = relay.round_ms;
+  } else if (now_.monotonic >= relay.next_offer) {
+    relay.next_offer = now_.monotonic + kOfferEvery;
+    send(sending.target, Exchange{key.first, relay.offered});
+  }
+  return relay.passed_ms;
 }
 
 // The version vector includes uncommitted updates, because a new coordinator may report watermarks as covered

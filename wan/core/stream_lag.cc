@@ -138,9 +138,9 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   bool is_partial = coordinated.empty() && sweeps_ < kSweepsOfStart;
   std::set<NodeNumber> sent_to;
   const uint64_t absent = port_.absent_regions(region);
-  bool has_passed_on = true;
+  uint64_t passed_until_ms = now_ms;
   for (const PartitionId partition : coordinated) {
-    has_passed_on &= pass_on({partition, region}, absent);
+    passed_until_ms = std::min(passed_until_ms, pass_on({partition, region}, absent));
     const auto ms = shipped_until_ms(partition, region);
     const auto age_ms = lag_ms({partition, region}, ms);
     is_partial = is_partial || !age_ms;
@@ -159,9 +159,9 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   counted_[region].unacknowledged_ms = longest_ms;
   encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms, is_partial,
                  longest_unsent_ms < longest_ms ? now_ms - longest_unsent_ms : 0,
-                 std::vector(sent_to.begin(), sent_to.end()), has_passed_on ? absent : 0},
+                 std::vector(sent_to.begin(), sent_to.end()), absent, passed_until_ms},
          message);
-  if (longest_ms >= kLimitedLagMs || (absent != 0 && !has_passed_on)) lagging_.insert(region);
+  if (longest_ms >= kLimitedLagMs || (absent != 0 && passed_until_ms == 0)) lagging_.insert(region);
 }
 
 void Streams::append_shipped(NodeNumber to, Bytes& frame) {

@@ -95,7 +95,7 @@ void Streams::on(const Ack& m) {
   }
   if (opened || another) {
     sending.holds.clear();
-    sending.asked_regions = 0;
+    sending.relay = {};
   }
   sending.target = m.coordinator;
   sending.process = process;

@@ -125,7 +125,7 @@ class Streams final : private MessageHandler {
   Lag lag(RegionId region) const;
   // Returns Lag::behind_ms without the round trip, or nothing until a node of the region has reported a lag.
   std::optional<uint64_t> excess_lag_ms(RegionId region) const;
-  // Returns whether the region reports a lag that began at least `age` ago. Silence is no such evidence.
+  // Returns whether the region reports a lag that began at least `age` ago. A silent region reports no lag.
   bool reports_backlog(RegionId region, Duration age) const;
   // Returns the updates that the region has acknowledged to this node's stream, if there is such a stream.
   crdt::DotSet acknowledged(PartitionId partition, RegionId region) const {
@@ -153,6 +153,14 @@ class Streams final : private MessageHandler {
     crdt::Hlc stamp;
     crdt::DotSet clock;
   };
+  // This is the progress of pass_on() for one stream. The times in milliseconds are agreed times.
+  struct Relay {
+    uint64_t regions = 0;  // The returning region has requested the updates of these regions.
+    crdt::DotSet offered;  // These requested updates were committed here at `round_ms`.
+    uint64_t round_ms = 0;
+    uint64_t passed_ms = 0;  // The latest completed round began at this time.
+    Instant next_offer, next_round;
+  };
   struct Sending {
     explicit Sending(std::function<bool(const Dot&)> concerns) : stream(std::move(concerns)) {}
     storage::DeltaStream stream;
@@ -176,10 +184,7 @@ class Streams final : private MessageHandler {
     Instant exchange_asked{INT64_MIN / 2};
     ConvergenceSample sample;
     crdt::DotSet holds;  // updates of third regions that the target has confirmed
-    // The returning target has asked for the updates of these regions, and `owed` were committed here then.
-    uint64_t asked_regions = 0;
-    crdt::DotSet owed;
-    Instant next_offer;
+    Relay relay;
   };
   struct Receiving {
     NodeNumber sender{};
@@ -260,7 +265,7 @@ class Streams final : private MessageHandler {
   void mark_for_sessions();
   void look_if_covered(const Key& key);
   void tell_of_silent_regions();
-  bool pass_on(const Key& key, uint64_t regions);
+  uint64_t pass_on(const Key& key, uint64_t regions);
   Inventory inventory(PartitionId partition, const std::vector<RegionId>& silent) const;
   void ask_for_exchange(PartitionId partition, Sending& sending);
   void offer_backlog(const Key& key, Sending& sending);
