@@ -312,6 +312,36 @@ class StretchedFrom07(From07):
     layout, order = StretchedFrom06.layout, StretchedFrom06.order
 
 
+class ReturnFrom07(ClusterTest):
+    """The release ignores a request to relay the writes of a dead region (rule 109)."""
+
+    def is_ready(self, node: str) -> bool:
+        with Client(self.cluster.port(node)) as client:
+            return b"ready:1" in client.call("INFO", "replication")
+
+    def test_a_returning_region_awaits_no_relay_from_a_partly_upgraded_region(self) -> None:
+        release = os.environ.get("ATOLL_RELEASE_0_7") or build_release(RELEASE_0_7)
+        self.cluster = self.enterContext(Cluster(partitions=8, program=release))
+        self.cluster.program = ATOLL
+        for node in (*self.cluster.names("eu"), "ap-1", "ap-2"):
+            self.cluster.kill(node)
+            self.cluster.start(node)
+            wait_until(f"{node} is ready", lambda: self.is_ready(node))
+        self.cluster.kill("eu")
+        self.cluster.kill("us")
+        keys = [f"order:{number}" for number in range(50)]
+        with Client(self.cluster.port("ap-1")) as ap:
+            for key in keys:
+                self.assertEqual(insist(ap, "SET", key, "paid"), "OK")
+        self.cluster.start("eu")
+        wait_until("eu has returned", lambda: self.is_ready("eu-1"))
+        with Client(self.cluster.port("eu-1")) as eu:
+            self.assertEqual(insist(eu, "EXISTS", *keys), len(keys))
+        for node in self.cluster.names("eu"):  # Only the node that gives up first logs the warning.
+            log = Path(self.cluster.node_dir(node), "log.txt").read_text()
+            self.assertFalse("has not caught up within return_wait_s" in log, node)
+
+
 class StringsFrom06(ClusterTest):
     """The release merges every pair of commands on strings. A stopped region makes it keep the deleted pieces, too."""
 
