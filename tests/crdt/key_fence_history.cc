@@ -163,7 +163,8 @@ class KeyFenceHistory {
   std::optional<Delta> transact(Replica& data, const Key& key, const Dot& dot) {
     Draft draft(data, key, dot, DotSharing::within_rows, [](BytesView, bool) { return true; });
     draft.data().set_origin(data.origin());
-    for (const char command : std::array<BytesView, 4>{"DC", "CDCE", "SC", "CC"}.at(dice_.below(4)))
+    constexpr std::array<BytesView, 4> kTransactions{"DC", "CDCE", "SC", "CC"};
+    for (const char command : kTransactions.at(dice_.below(4)))
       if (const std::optional<Delta> delta = run_command(command, draft.data(), key, draft.next_dot()))
         command == 'D' || command == 'S' ? draft.replace(*delta) : draft.apply(*delta);
     return draft.update(dot);
