@@ -121,6 +121,8 @@ Readiness::Others Readiness::survey_peers() const {
       add_region(out.serving_regions, peer.region);
       if (!peer.health.is_provisional) add_region(out.confirmed_regions, peer.region);
       out.has_healthy_node |= is_healthy(peer.health);
+    } else if (peer.health.is_out()) {
+      add_region(out.out_regions, peer.region);
     }
   }
   out.heard.other_region_serves = !out.serving_regions.empty();
@@ -151,6 +153,10 @@ uint64_t Readiness::advance_return(const Others& others) {
     gate_.advance(state.now.monotonic, others.heard, {});
     return 0;
   }
+  for (const RegionId region : others.out_regions)
+    if (!contains(others.serving_regions, region) && !canary("failed_region_is_awaited"))
+      add_region(failed_regions_, region);
+  if (!gate_.has_followed()) failed_regions_.clear();
   const std::vector<RegionId> missed = regions_with_missed_writes();
   const uint64_t absent = absent_regions(others, missed);
   gate_.advance(state.now.monotonic, others.heard, progress_of_return(others, missed, absent));
@@ -174,19 +180,23 @@ uint64_t Readiness::returned_at_ms() const {
 std::vector<RegionId> Readiness::regions_with_missed_writes() const {
   const region::NodeState& state = node_.state();
   std::vector<RegionId> regions = state.present;
-  std::erase(regions, state.region);
+  std::erase_if(regions, [&](RegionId one) { return one == state.region || contains(failed_regions_, one); });
   for (const auto& [region, until_ms] : streams_.shipments().until_ms(state.topology.placement.partitions))
     if (until_ms >= returned_at_ms()) std::erase(regions, region);
   return regions;
 }
 
-// Returns the bits of the regions whose missed writes have to come through a serving region.
+// Returns the bits of the regions whose writes have to come through a serving region. Applications write
+// elsewhere until the gate opens, so a closed gate also asks for a region that fails late in the return.
 uint64_t Readiness::absent_regions(const Others& others, const std::vector<RegionId>& missed) const {
-  if (others.serving_regions.empty() || canary("absent_region_is_forgotten")) return 0;
+  if (others.serving_regions.empty() || gate_.has_followed() || canary("absent_region_is_forgotten"))
+    return 0;
+  const region::NodeState& state = node_.state();
   uint64_t regions = 0;
-  for (const RegionId region : missed)
-    if (!contains(others.serving_regions, region)) regions |= wan::Shipments::bit_of(region);
-  for (const topology::RegionState& other : node_.state().revision.regions)
+  for (const RegionId region : gate_.is_open() || canary("late_failure_is_ignored") ? missed : state.present)
+    if (region != state.region && !contains(others.serving_regions, region))
+      regions |= wan::Shipments::bit_of(region);
+  for (const topology::RegionState& other : state.revision.regions)
     if (other.step == topology::RegionStep::levelling && !canary("departed_region_is_forgotten"))
       regions |= wan::Shipments::bit_of(other.region);
   return regions;
@@ -210,11 +220,13 @@ ReturnGate::Progress Readiness::progress_of_return(const Others& others, const s
   const bool has_served_writes = std::ranges::none_of(others.serving_regions, [&](RegionId region) {
     return contains(missed, region) || is_relaying(region);
   });
-  const bool follows_confirmed = !others.confirmed_regions.empty() && !canary("relay_never_confirms");
-  return {.has_caught_up = has_served_writes && lag_ms_ && *lag_ms_ < kCaughtUpLagMs,
-          .is_complete = has_served_writes && (missed.empty() || follows_confirmed),
-          .is_far_behind = std::ranges::any_of(others.confirmed_regions, is_far_ahead),
-          .awaits_relay = std::ranges::any_of(others.confirmed_regions, is_relaying)};
+  const bool has_followed = has_served_writes && !others.confirmed_regions.empty();
+  return {
+      .has_caught_up = has_served_writes && lag_ms_ && *lag_ms_ < kCaughtUpLagMs,
+      .has_followed = has_followed,
+      .is_complete = (has_served_writes && missed.empty()) || (has_followed && canary("one_region_confirms")),
+      .is_far_behind = std::ranges::any_of(others.confirmed_regions, is_far_ahead),
+      .awaits_relay = std::ranges::any_of(others.confirmed_regions, is_relaying)};
 }
 
 std::optional<uint64_t> Readiness::lag_behind_ms(const std::vector<RegionId>& regions) const {

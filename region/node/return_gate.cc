@@ -14,8 +14,8 @@ constexpr Duration kListenFor = Duration::seconds(3);
 constexpr Duration kServingRegionGoneAfter = Duration::seconds(2);
 // After a pause or a cut, the first heartbeats may have been queued, and describe the time before the outage.
 constexpr Duration kHeartbeatsFreshAfter = Duration::seconds(1);
-// A relay that has nothing to pass on ends within this time.
-constexpr Duration kRelayIsBacklogAfter = Duration::seconds(4);
+// An empty relay ends within this time, and so does the small backlog of a short cut.
+constexpr Duration kStepBackAfter = Duration::seconds(4);
 constexpr Duration kHoldMax = Duration::seconds(30), kOutageRepeatsWithin = Duration::seconds(60);
 }  // namespace
 
@@ -28,7 +28,8 @@ void ReturnGate::note_outage(Instant now) {
     hold_ = repeats ? std::min(hold_ * 2, kHoldMax) : kHoldMin;
   }
   returned_at_.reset();
-  relay_awaited_since_.reset();
+  behind_since_.reset();
+  has_followed_ = has_joined_ = false;
   outage_seen_ = now;
   why_closed_ = HealthReason::listening;
   is_confirmed_ = false;
@@ -44,20 +45,27 @@ void ReturnGate::advance(Instant now, const Heard& heard, const Progress& progre
   if (heard.other_region_serves) serving_heard_ = now;
   if (is_confirmed_) return;
   if (heard.own_region_is_confirmed && has_fresh_heartbeats(now)) return confirm();
-  if (!progress.awaits_relay)
-    relay_awaited_since_.reset();
-  else if (!relay_awaited_since_)
-    relay_awaited_since_ = now;
-  const bool is_far_behind =
-      progress.is_far_behind ||
-      (now - relay_awaited_since_.value_or(now) >= kRelayIsBacklogAfter && !canary("slow_relay_is_ignored"));
+  if (why_closed_ == HealthReason::listening && heard.own_region_serves && !outage_seen_) has_joined_ = true;
+  const bool is_far_behind = must_step_back(now, heard, progress);
   if (!is_open())
     why_closed_ = judge(now, heard, progress.has_caught_up, is_far_behind);
   else if (is_far_behind && !canary("provisional_gate_stays_open"))
     why_closed_ = HealthReason::region_behind;
   else if (heard.own_region_is_behind && !heard.other_region_serves)
     why_closed_ = HealthReason::listening;  // Another node of this region hears more than this node.
+  has_followed_ = is_open() && (has_followed_ || progress.has_followed);
   if (is_open() && progress.is_complete) confirm();
+}
+
+// A move interrupts the applications, so a region that has already caught up once tolerates a short backlog.
+bool ReturnGate::must_step_back(Instant now, const Heard& heard, const Progress& progress) {
+  if (!progress.is_far_behind && (!progress.awaits_relay || canary("slow_relay_is_ignored"))) {
+    behind_since_.reset();
+    return false;
+  }
+  if (!behind_since_) behind_since_ = now;
+  const bool is_patient = (has_followed_ || has_joined_) && !heard.own_region_is_behind;
+  return (progress.is_far_behind && !is_patient) || now - *behind_since_ >= kStepBackAfter;
 }
 
 bool ReturnGate::has_fresh_heartbeats(Instant now) const {

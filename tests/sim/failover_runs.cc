@@ -341,6 +341,8 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: health, absent region", third_region_is_absent},
       {"failover: health, departed region", third_region_is_given_up},
       {"failover: health, revived region", third_region_comes_back},
+      {"failover: health, late failure", third_region_fails_late},
+      {"failover: health, isolated region", isolated_region_is_heard},
       {"failover: health, late relay", relay_follows_cut},
       {"failover: health, paused relay", pause_interrupts_relay},
       {"failover: health, early cut", cut_follows_start},

@@ -276,14 +276,52 @@ void third_region_comes_back(uint64_t seed) {
   // The second region dies with writes that no other region has.
   for (uint32_t from = at.abroad; from < RelayStage::kSurvivor; ++from)
     for (uint32_t to = RelayStage::kSurvivor; to < at.world.machines(); ++to) at.world.cut(from, to);
-  at.write_backlog(50);
+  at.write_backlog(150);
   at.kill({3, 4, 5});
   at.start({0, 1, 2});
   at.expect_return_with("2");
   at.world.run_for(Duration::seconds(2));
-  expect(!at.world.engine(0).health().is_provisional, "a region that has caught up stays provisional");
   at.start({3, 4, 5});
   at.expect_in_service(20, "when a dead region comes back");
+}
+
+void third_region_fails_late(uint64_t seed) {
+  RelayStage at(seed, 20);
+  at.start({0, 1, 2});
+  at.world.run_for(Duration::seconds(1));
+  at.write_backlog(120);
+  at.set(at.abroad, "stock", "3");
+  // The second region dies when the first has only its writes from before the return.
+  at.world.run_for(Duration::seconds(8));
+  expect(at.count(HealthState::returning) == 3, "the backlog was too small");
+  at.kill({3, 4, 5});
+  at.expect_return_with("3");
+}
+
+void isolated_region_is_heard(uint64_t seed) {
+  for (const int values : {1, 150}) {
+    RelayStage at(seed, 1);
+    const auto isolate_writer = [&](bool is_cut) {
+      at.cut_from_writer(is_cut);
+      for (uint32_t from = at.abroad; from < RelayStage::kSurvivor; ++from)
+        for (uint32_t to = RelayStage::kSurvivor; to < at.world.machines(); ++to)
+          is_cut ? at.world.cut(from, to) : at.world.join(from, to);
+    };
+    isolate_writer(true);
+    at.write_backlog(values);
+    at.set(at.abroad, "stock", "3");
+    at.start({0, 1, 2});
+    at.expect_return_with("2");
+    at.world.run_for(Duration::seconds(3));
+    isolate_writer(false);
+    if (values == 1) {
+      at.expect_in_service(15, "for a small backlog");
+      continue;
+    }
+    expect(at.world.run_until([&] { return at.count(HealthState::returning) == 3; }, Duration::seconds(9)),
+           "a region keeps its applications although an isolated region has kept serving");
+    at.expect_return_with("3");
+  }
 }
 
 void relay_follows_cut(uint64_t seed) {

@@ -28,6 +28,10 @@ void third_region_is_absent(uint64_t seed);
 void third_region_is_given_up(uint64_t seed);
 // A region that has caught up stays ready when a dead region comes back with further writes.
 void third_region_comes_back(uint64_t seed);
+// The return waits for the writes of a serving region that dies before they have all arrived.
+void third_region_fails_late(uint64_t seed);
+// A region that has caught up with one region steps back for a long backlog of another serving region.
+void isolated_region_is_heard(uint64_t seed);
 // A region that became ready during a cut steps back while it fetches the writes of a dead region.
 void relay_follows_cut(uint64_t seed);
 // After a short pause, a returning region waits for a new round of the relay.
