@@ -35,7 +35,13 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
     for (const SeenIn& piece : seen) daemon.engine->note_token(piece);
     return daemon.tokens->make(seen);
   };
-  out.open_token = [&tokens = *daemon.tokens](BytesView token) { return tokens.open(token); };
+  out.open_token = [&daemon](BytesView token) -> Result<Seen> {
+    Result<Seen> seen = daemon.tokens->open(token);
+    if (!seen) return seen;
+    for (const SeenIn& piece : *seen)
+      if (std::optional<Error> refusal = daemon.engine->refusal_of_session(piece)) return *std::move(refusal);
+    return seen;
+  };
   out.predates_disks = [&daemon](const SeenIn& seen) { return daemon.engine->predates_disks(seen); };
   out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };
   out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };

@@ -505,6 +505,11 @@ std::optional<Error> Engine::refusal_of_regions(uint32_t regions, bool pops) con
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);
 }
+std::optional<Error> Engine::refusal_of_session(const region::SeenIn& seen) const {
+  const region::NodeState& node = impl_->node.state();
+  if (!node.awaits_gap(seen)) return std::nullopt;
+  return Error{Errc::unavailable, node.why_gap_is_awaited()};
+}
 void Engine::note_token(const region::SeenIn& seen) {
   if (seen.region == impl_->node.state().region) impl_->node.rounds().note_token({seen.stamp});
 }

@@ -180,6 +180,8 @@ class Engine {
   std::optional<Error> refusal_of_regions(uint32_t regions, bool pops) const;
   // Whether a session has seen a region before that region lost all of its disks.
   bool predates_disks(const region::SeenIn& seen) const;
+  // Returns an error while this region recovers, and cannot answer that question yet.
+  std::optional<Error> refusal_of_session(const region::SeenIn& seen) const;
   // Reports that a client gets a token with this piece, and may take that token to another region (rule 110).
   void note_token(const region::SeenIn& seen);
   // Counts the subscribers that a message would have now. Errc::unavailable: pub/sub cannot be used.

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """A session goes on in another region unless it has seen a write that is missing there (G8, rule 110)."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 from cluster import Cluster, ClusterTest, main, wait_until
 from resp_client import Client, Error
 
@@ -76,6 +78,27 @@ class Failover(ClusterTest):
                     wait_until("us serves", lambda: self.is_served(cluster))
                     self.assertTrue(self.is_served(cluster, token))
                     cluster.kill("us")
+
+    def test_a_recovering_region_takes_no_earlier_token(self):
+        def pass_token():
+            try:
+                with Client(cluster.port("eu-1")) as client:
+                    return client.call("ATOLL.TOKEN", token)
+            except OSError:
+                return None
+
+        with Cluster(regions="eu,us", nodes=3) as cluster, ThreadPoolExecutor() as pool:
+            token = self.token_after(cluster, "eu-1", [("SET", "first", 1)])
+            wait_until("us covers the write", lambda: self.is_served(cluster, token))
+            cluster.kill("eu")
+            for node in cluster.names("eu"):
+                cluster.wipe(node)
+            pool.submit(cluster.start, "eu-1")  # The node cannot recover without the other two.
+            wait_until("eu-1 listens", pass_token)
+            early = pass_token()
+            cluster.start("eu")
+            self.assertRegex(str(early), "UNAVAILABLE region eu is recovering its disks")
+            self.assertEqual(pass_token(), "OK")
 
 
 if __name__ == "__main__":

@@ -158,6 +158,7 @@ bool Engine::allows(region::Feature) const { return false; }
 uint64_t Engine::agreed_time_ms(Now now) const { return now.wall_ms; }
 bool Engine::keeps_drafts_open() const { return false; }
 bool Engine::predates_disks(const region::SeenIn&) const { return false; }
+std::optional<Error> Engine::refusal_of_session(const region::SeenIn&) const { return std::nullopt; }
 Result<int64_t> Engine::audience(pubsub::Kind, BytesView) const { return int64_t{0}; }
 region::HealthSigns Engine::health() const { return {}; }
 void Engine::note_token(const region::SeenIn& /*seen*/) {}

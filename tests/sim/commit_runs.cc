@@ -505,6 +505,8 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: sessions, second loss", sessions_notice_second_loss},
       {"commit: sessions, logged gap", gap_outlasts_restart},
       {"commit: sessions, missing source", sessions_notice_missing_source},
+      {"commit: sessions, early request", early_request_keeps_token},
+      {"commit: sessions, last recovery", sessions_await_last_recovery},
       {"commit: sessions, lagging replica", watermark_needs_its_data},
       {"commit: sessions, busy followers", busy_followers_get_watermarks},
       {"commit: sessions, tokens", tokens_hurry_rounds},

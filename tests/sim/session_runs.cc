@@ -56,6 +56,15 @@ class SessionStage : public Stage {
            "a session's read has failed: " + (*answer)->message);
     return (*answer)->outcome == region::Outcome::done;
   }
+  // Sends a read of a session that waits for its writes. The reply advances `stamp`, as it does a token.
+  void continue_session(uint32_t machine, const Bytes& key, const std::shared_ptr<uint64_t>& stamp) {
+    region::Request request = ReplicaStage::request(Op::get, key);
+    request.session = true;
+    request.seen = {{RegionId{0}, *stamp}};
+    world.request(machine, std::move(request), [stamp](const region::Response* response) {
+      if (response != nullptr) *stamp = std::max(*stamp, response->seen);
+    });
+  }
   // Requires: the second region lacks the key's last update.
   void expect_readers_refused(const Bytes& key) {
     for (const region::Response& read : read_everywhere(key))
@@ -104,7 +113,7 @@ class SessionStage : public Stage {
   }
   // The home region loses all its disks, while the link delivers watermarks but no updates. Returns the
   // timestamp of a lost write of the key.
-  uint64_t lose_write(const Bytes& key) {
+  uint64_t destroy_write(const Bytes& key) {
     world.network().loses = [](uint32_t from, uint32_t to, BytesView frame) {
       return from < 3 && to >= 3 && testing::has(frame, wan::MessageType::batch);
     };
@@ -112,6 +121,11 @@ class SessionStage : public Stage {
     world.run_for(Duration::millis(2'200));
     destroy_home();
     world.network().loses = {};
+    return lost;
+  }
+  // Does the same, and lets the region recover.
+  uint64_t lose_write(const Bytes& key) {
+    const uint64_t lost = destroy_write(key);
     rebuild_home();
     expect(holders(key, "lost") == 0, "the write has survived");
     return lost;
@@ -277,6 +291,47 @@ void sessions_notice_missing_source(uint64_t seed) {
     expect(!s.serves(machine, "key", missing), "a session does not read its write");
     expect(s.serves(machine, "key", delivered), "a session is refused whose write has survived");
   }
+}
+
+// The session keeps trying while its region recovers, so some of its requests wait for the first coordinator.
+void early_request_keeps_token(uint64_t seed) {
+  SessionStage s(SessionStage::layout(seed, 2, 4));
+  s.write("key", "old");
+  const auto stamp = std::make_shared<uint64_t>(s.destroy_write("key"));
+  s.power_on(SessionStage::kHome);
+  const auto has_recovered = [&] {
+    for (const uint32_t machine : SessionStage::kHome) s.continue_session(machine, "key", stamp);
+    return s.world.serving();
+  };
+  expect(s.world.run_until(has_recovered, kRepairedWithin), "the region does not return");
+  s.warm_up();
+  expect(!s.serves(0, "key", *stamp), "a request during the recovery hides the loss from its session");
+}
+
+// Each node has partitions of its own. The node of the lost write recovers last.
+void sessions_await_last_recovery(uint64_t seed) {
+  WorldOptions options = SessionStage::layout(seed, 2, 6);
+  options.n = options.r = options.w = 1;
+  SessionStage s(options);
+  const uint32_t last = s.coordinator(0);
+  int number = 0;
+  while (s.set(0, std::to_string(number), "other") == last) ++number;
+  const Bytes other = std::to_string(number);
+  const uint32_t first = s.set(0, other, "other");
+  const uint64_t delivered = s.write("key", "old");
+  const auto stamp = std::make_shared<uint64_t>(s.destroy_write("key"));
+  s.world.network().loses = [last](uint32_t from, uint32_t, BytesView frame) {
+    return from == last && testing::has(frame, region::MessageType::pull);
+  };
+  s.power_on(SessionStage::kHome);
+  expect(s.wait([&] { return s.world.has_vote(first); }), "a node does not recover by itself");
+  s.begin_session(first, region::Op::get, other);
+  s.continue_session(first, other, stamp);
+  s.world.run_for(Duration::seconds(1));
+  s.world.network().loses = {};
+  expect(s.wait([&] { return s.world.serving(); }), "the region does not return");
+  expect(!s.serves(0, "key", *stamp), "a request during the recovery hides the loss from its session");
+  expect(s.serves(0, "key", delivered), "a session is refused whose write has survived");
 }
 
 // One replica of the second region misses a write. The other two replicas lose their disks while the home

@@ -113,6 +113,10 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request, s
     return refuse(Errc::unavailable, "this node is stopping; use another one");
   if (std::string why = why_closed(node_, request); !why.empty())
     return refuse(Errc::unavailable, std::move(why));
+  // A reply would advance the token, which would then hide a loss that the recovery has yet to find.
+  for (const SeenIn& seen : request.seen)
+    if (!completes_write && node_.awaits_gap(seen) && !canary("token_advances_in_recovery"))
+      return refuse(Errc::unavailable, node_.why_gap_is_awaited());
   return false;
 }
 

@@ -200,6 +200,22 @@ struct NodeState {
     if (seen.region != region) return work.lost_history.contains(seen.region, stamp);
     return stamp < own.gap.before && (own.gap.after < stamp || work.lost_history.contains(region, stamp));
   }
+  // Returns whether this region may yet find that it has lost what the session has seen. The gap is final
+  // only when every partition has a replica that has recovered.
+  bool awaits_gap(const SeenIn& seen) const {
+    if (seen.region != region || seen.stamp >= own.gap.before.value || predates_disks(seen)) return false;
+    const auto votes = [this](NodeNumber node) {
+      return node == self ? own.standing == Standing::vote : peers.votes(node);
+    };
+    for (uint32_t id = 0; seen.stamp != 0 && id < topology.placement.partitions; ++id)
+      if (std::ranges::none_of(rings.replicas(region, static_cast<PartitionId>(id)), votes)) return true;
+    return false;
+  }
+  std::string why_gap_is_awaited() const {
+    return "region " + home().name +
+           " is recovering its disks, and does not know yet whether it has what this session has seen; try "
+           "again later, or use another region";
+  }
   bool takes_transactions() const { return compatibility.takes_transactions(peers, own.joining); }
   bool keeps_drafts_open() const { return compatibility.keeps_drafts_open(peers, own.joining); }
   // Builds the error text for a feature that not every node supports yet. `what` begins the sentence.

@@ -124,6 +124,7 @@ void token(Call& call) {
     const auto bytes = region::token_from_text(words[1]);
     if (!bytes) return call.reply.error("ERR found no token, expected a token that ATOLL.TOKEN returned");
     const auto seen = call.node.open_token(*bytes);
+    if (!seen && seen.error().code == Errc::unavailable) return call.reply.error(Failure(seen.error()));
     if (!seen) return call.reply.error("ERR " + seen.error().message);
     continue_session(call.session, *seen, call.node);
   }
