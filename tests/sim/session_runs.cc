@@ -334,6 +334,29 @@ void sessions_await_last_recovery(uint64_t seed) {
   expect(s.serves(0, "key", delivered), "a session is refused whose write has survived");
 }
 
+// Only one node of the home region finds the loss, and that node does not reach the third region.
+void gap_takes_a_detour(uint64_t seed) {
+  WorldOptions options = SessionStage::layout(seed, 3, 6);
+  options.n = options.r = options.w = 1;
+  SessionStage s(options);
+  const uint32_t finder = s.coordinator(0);
+  int number = 0;
+  while (s.set(0, std::to_string(number), "other") == finder) ++number;
+  s.write("key", "old");
+  const uint64_t lost = s.destroy_write("key");
+  s.world.network().loses = [finder](uint32_t from, uint32_t, BytesView frame) {
+    return from == finder && testing::has(frame, region::MessageType::pull);
+  };
+  s.power_on(SessionStage::kHome);
+  s.world.run_for(Duration::seconds(8));
+  s.world.network().loses = [finder](uint32_t from, uint32_t to, BytesView frame) {
+    return from == finder && to >= 6 && testing::has(frame, region::MessageType::configuration);
+  };
+  expect(s.world.run_until([&] { return s.world.serving(); }, kRepairedWithin), "the region does not return");
+  s.write(std::to_string(number), "new");
+  expect(!s.serves(6, "key", lost), "a region has the watermarks after a loss, and lacks the gap");
+}
+
 // One replica of the second region misses a write. The other two replicas lose their disks while the home
 // region is down, and recover from that replica and from the third region, which lacks the write, too.
 void watermark_needs_its_data(uint64_t seed) {

@@ -17,6 +17,7 @@ void gap_outlasts_restart(uint64_t seed);
 void sessions_notice_missing_source(uint64_t seed);
 void early_request_keeps_token(uint64_t seed);
 void sessions_await_last_recovery(uint64_t seed);
+void gap_takes_a_detour(uint64_t seed);
 void watermark_needs_its_data(uint64_t seed);
 void busy_followers_get_watermarks(uint64_t seed);
 void tokens_hurry_rounds(uint64_t seed);

@@ -180,8 +180,9 @@ void Memory::on_position(NodeNumber from, const Position& position) {
 void Memory::on_gaps(NodeNumber from, const Configuration& told) {
   if (node_.configurations.disagrees(from)) return;
   for (const RegionGap& known : told.known_gaps)
-    if (raw(known.region) < node_.topology.regions.size() && !canary("gaps_not_passed_on"))
-      work_.lost_history.add(known);
+    if (raw(known.region) < node_.topology.regions.size() && !canary("gaps_not_passed_on") &&
+        work_.lost_history.add(known) && !canary("gaps_passed_on_late"))
+      pass_on_gap(known.region);
   const Peer& peer = *peers_.find(from);
   const HistoryGap& gap = told.gap;
   if (gap == HistoryGap::undecided()) return;
@@ -189,6 +190,13 @@ void Memory::on_gaps(NodeNumber from, const Configuration& told) {
     work_.lost_history.note_present(peer.region, gap);
   else if (std::pair(gap.before, gap.after) < std::pair(own_.gap.before, own_.gap.after))
     set_gap(gap);
+}
+
+// A gap has to arrive wherever its region's watermarks do, even if the node that has found it is cut off from
+// there. Watermarks travel from their region to all others, and from there to the local replicas.
+void Memory::pass_on_gap(RegionId region) {
+  for (auto& [node, peer] : peers_.all())
+    if (peer.local || region == node_.region) peer.told_configuration = Instant{INT64_MIN / 2};
 }
 
 // The watermarks that other regions have heard may be ahead of their data, so widen_gap() checks the gap's

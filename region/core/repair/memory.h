@@ -140,6 +140,7 @@ class Memory {
   bool share_fetch(const Partition& partition);
   crdt::Hlc lowest_next_stamp() const;
   void set_gap(const HistoryGap& gap);
+  void pass_on_gap(RegionId region);
   void begin_gap();
   void widen_gap();
   void log_gaps(storage::Batch& batch);

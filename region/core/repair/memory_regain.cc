@@ -186,7 +186,7 @@ void Memory::widen_gap() {
                                                             hold_all_committed(*partition, done.with_vote));
     if (!is_from_replicas) gap.after = std::min(gap.after, done.covered);
   }
-  if (work_.lost_history.add({node_.region, gap})) set_gap(own_.gap);  // All peers are told at once.
+  if (work_.lost_history.add({node_.region, gap})) pass_on_gap(node_.region);
 }
 
 void Memory::regain() {
