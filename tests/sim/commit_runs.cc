@@ -508,6 +508,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: sessions, early request", early_request_keeps_token},
       {"commit: sessions, last recovery", sessions_await_last_recovery},
       {"commit: sessions, detour", gap_takes_a_detour},
+      {"commit: sessions, shortened gap", shortened_gap_outlasts_restart},
       {"commit: sessions, lagging replica", watermark_needs_its_data},
       {"commit: sessions, busy followers", busy_followers_get_watermarks},
       {"commit: sessions, tokens", tokens_hurry_rounds},

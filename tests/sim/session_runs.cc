@@ -357,6 +357,21 @@ void gap_takes_a_detour(uint64_t seed) {
   expect(!s.serves(6, "key", lost), "a region has the watermarks after a loss, and lacks the gap");
 }
 
+// The home region's clocks differ when its disks are new. Its nodes first report different gaps, and then
+// take over the earliest.
+void shortened_gap_outlasts_restart(uint64_t seed) {
+  WorldOptions options = SessionStage::layout(seed, 3, 4);
+  options.clocks_ahead_ms = {0, 400, 800};
+  SessionStage s(options);
+  const uint64_t read = s.begin_session(0, region::Op::get, "absent").seen;
+  const uint64_t written = s.write("key", "new");
+  for (const uint64_t stamp : {read, written}) expect(s.serves(3, "key", stamp), "a session is refused");
+  s.power_off(SessionStage::kHome);
+  s.reboot(SessionStage::kAway);
+  for (const uint64_t stamp : {read, written})
+    expect(s.serves(3, "key", stamp), "a restart makes a region refuse a session");
+}
+
 // One replica of the second region misses a write. The other two replicas lose their disks while the home
 // region is down, and recover from that replica and from the third region, which lacks the write, too.
 void watermark_needs_its_data(uint64_t seed) {

@@ -18,6 +18,7 @@ void sessions_notice_missing_source(uint64_t seed);
 void early_request_keeps_token(uint64_t seed);
 void sessions_await_last_recovery(uint64_t seed);
 void gap_takes_a_detour(uint64_t seed);
+void shortened_gap_outlasts_restart(uint64_t seed);
 void watermark_needs_its_data(uint64_t seed);
 void busy_followers_get_watermarks(uint64_t seed);
 void tokens_hurry_rounds(uint64_t seed);

@@ -4,6 +4,8 @@
 // lost.
 
 #include <cstdint>
+#include <utility>
+#include <vector>
 
 #include "crdt/base/ids.h"
 #include "crdt/causality/hlc.h"
@@ -26,5 +28,8 @@ struct RegionGap {
   HistoryGap gap;
   void fields(auto& io) { io(region, gap.after, gap.before); }
 };
+
+// These are the ends of other regions' present gaps, as those regions have reported them.
+using GapEnds = std::vector<std::pair<RegionId, crdt::Hlc>>;
 
 }  // namespace atolldb::region

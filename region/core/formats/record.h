@@ -186,7 +186,8 @@ struct CoveredRecord {  // This region has reached these watermarks of other reg
 };
 struct GapsRecord {  // These are all history gaps that the node knows (rule 18).
   std::vector<RegionGap> gaps;
-  void fields(auto& io) { io(gaps); }
+  GapEnds ends;
+  void fields(auto& io) { io(gaps, ends); }
 };
 struct ResetRecord {  // A row was damaged, so the partition begins again with an empty version vector.
   PartitionId partition{};

@@ -207,9 +207,10 @@ void Memory::begin_gap() {
 }
 
 void Memory::log_gaps(storage::Batch& batch) {
-  if (node_.compatibility.allows(Feature::node_watermarks) && work_.lost_history.take_unlogged() &&
-      !canary("gaps_not_logged"))
-    batch.records.push_back(to_bytes(GapsRecord{work_.lost_history.all()}));
+  if (node_.compatibility.allows(Feature::node_watermarks) &&
+      work_.lost_history.take_unlogged(lowest_next_stamp()) && !canary("gaps_not_logged"))
+    batch.records.push_back(
+        to_bytes(GapsRecord{work_.lost_history.all(), work_.lost_history.lasting_ends()}));
 }
 
 void Memory::set_gap(const HistoryGap& gap) {

@@ -31,23 +31,18 @@ struct NodeImage {
   HistoryGap gap;
   WriteLoss loss = WriteLoss::none;
   uint32_t logged_random = 0;  // This belongs to `start`, whereas `random` may be that of a joining process.
-  std::vector<RegionGap> known_gaps;
+  GapsRecord history;
   void fields(auto& io) {
     io(start, random, standing, hlc, known);
-    const bool has_loss = loss != WriteLoss::none || logged_random != 0 || !known_gaps.empty();
+    const bool has_loss = loss != WriteLoss::none || logged_random != 0 || !history.gaps.empty();
     const bool has_gap = gap != HistoryGap() || has_loss;
     io.behind(!placement.empty() || earlier_disk_may_return || has_gap, placement);
     io.behind(earlier_disk_may_return || has_gap, earlier_disk_may_return);
     io.behind(has_gap, gap.after, gap.before);
     io.behind(has_loss, loss, logged_random);
-    io.behind(!known_gaps.empty(), known_gaps);
+    io.behind(!history.gaps.empty(), history.gaps, history.ends);
   }
 };
-
-void restore_gaps(LostHistory& history, const std::vector<RegionGap>& logged) {
-  for (const RegionGap& gap : logged) history.add(gap);
-  history.take_unlogged();
-}
 
 Bytes partition_key(PartitionId id) {
   Bytes key = "p";
@@ -224,7 +219,7 @@ Status NodeDisk::restore_node(BytesView value) {
   start_ = image.start;
   own_.earlier_disk_may_return = image.earlier_disk_may_return;
   own_.logged.gap = image.gap;
-  restore_gaps(work_.lost_history, image.known_gaps);
+  work_.lost_history.restore(image.history.gaps, image.history.ends);
   own_.logged.random = image.logged_random;
   own_.loss = image.loss;
   standing_ = static_cast<Standing>(image.standing);
@@ -253,7 +248,8 @@ Bytes NodeDisk::encode_node() const {
   image.placement = own_.logged.placement;
   image.earlier_disk_may_return = own_.earlier_disk_may_return;
   image.gap = own_.logged.gap;
-  if (compatibility_.allows(Feature::node_watermarks)) image.known_gaps = work_.lost_history.all();
+  if (compatibility_.allows(Feature::node_watermarks))
+    image.history = {work_.lost_history.all(), work_.lost_history.lasting_ends()};
   image.loss = own_.loss;
   return encode_versioned(kNodeStateVersion, image);
 }
@@ -321,7 +317,7 @@ struct NodeDisk::Replay {
   }
 
   Status apply(const GapsRecord& r) const {
-    restore_gaps(disk.work_.lost_history, r.gaps);
+    disk.work_.lost_history.restore(r.gaps, r.ends);
     return ok();
   }
 

@@ -8,7 +8,6 @@
 // - A gap never shrinks, so all nodes come to the same gaps in whichever order they hear of them.
 
 #include <map>
-#include <utility>
 #include <vector>
 
 #include "region/core/formats/history_gap.h"
@@ -28,12 +27,22 @@ class LostHistory {
   // withdrawn the end of a gap, because its clock was ahead or an older disk has returned. Later timestamps
   // therefore do not count as lost, until the region's gaps grow again.
   void note_present(RegionId region, const HistoryGap& gap);
-  // Returns whether the gaps have grown since the last call.
-  bool take_unlogged() { return std::exchange(has_unlogged_, false); }
+
+  // Returns whether all() or lasting_ends() have changed since the last call.
+  bool take_unlogged(crdt::Hlc now);
+  // Returns the ends of present gaps that may outlast a restart. An end qualifies when all gaps of its region
+  // lie in the past. Any further loss then makes the gaps grow, so the end cannot hide that loss.
+  GapEnds lasting_ends() const;
+  void restore(const std::vector<RegionGap>& gaps, const GapEnds& ends);
 
  private:
+  struct End {
+    crdt::Hlc stamp;
+    bool is_lasting = false;
+  };
+
   std::vector<RegionGap> gaps_;
-  std::map<RegionId, crdt::Hlc> ends_;
+  std::map<RegionId, End> ends_;
   bool has_unlogged_ = false;
 };
 
