@@ -203,7 +203,12 @@ class Runner {
       for (uint32_t i = 0; i < world_.machines(); ++i)
         for (const Bytes& key : keys) {
           if (!world_.running(i)) continue;
-          const auto found = json::parse(world_.ask(i, region::Op::inspect, key_of(key)));
+          const std::string report = world_.ask(i, region::Op::inspect, key_of(key));
+          if (report.empty()) {  // The node has refused the request, so a later look asks again.
+            left_behind_.push_back(key + " on " + world_.topology().nodes[i].name + " cannot be inspected");
+            continue;
+          }
+          const auto found = json::parse(report);
           if (found["replica"].get<bool>() && (found["type"] != "none" || !found["timers"].empty()))
             left_behind_.push_back(key + " on " + world_.topology().nodes[i].name + ": " +
                                    found["type"].dump() + " until " + found["expires_ms"].dump() +
