@@ -347,13 +347,13 @@ void pause_interrupts_relay(uint64_t seed) {
   at.kill({0, 1, 2});
   cut_writer_from(0, true);
   cut_writer_from(at.abroad, true);
-  at.write_backlog(50);
-  for (int i = 0; i < 150; ++i) at.set(writer, "photo " + std::to_string(i), Bytes(100'000, 'y'));
+  at.write_backlog(0);
+  for (int i = 0; i < 100; ++i) at.set(writer, "photo " + std::to_string(i), Bytes(100'000, 'y'));
   at.set(writer, "price", "2");
-  // The backlog keeps the region returning after a relay that has nothing to pass on.
+  // The pause comes after a relay that has had nothing to pass on, and just before the gate would open.
   at.start({0, 1, 2});
-  at.world.run_for(Duration::seconds(4));
-  expect(at.count(HealthState::returning) == 3, "the backlog was too small");
+  at.world.run_for(Duration::millis(1'900));
+  expect(at.count(HealthState::returning) == 3, "a return has taken less than 2 s");
   for (uint32_t i = 0; i < 3; ++i) at.world.pause(i);
   cut_writer_from(at.abroad, false);
   at.world.run_for(Duration::millis(3'300));
