@@ -228,6 +228,32 @@ class WholeOrAbsent(ClusterTest):
         members = self.pipeline(self.eu, (("SMEMBERS", key) for key in ("tag", "entry", "absent")))
         self.assertEqual(members, [[b"new"], [], []])
 
+    def test_an_invalidation_keeps_a_concurrent_member_of_an_empty_tag_set(self) -> None:
+        self.assertEqual(self.set_cache("--evict", "volatile").returncode, 0)
+        self.select(CACHE)
+        self.eu.call("SADD", "emptied", "old")
+        self.converge()
+        self.cluster.cut("eu", "us")
+        tags = ["emptied", "absent", "unread", "united"]
+        self.pipeline(self.us, [*(("SADD", tag, "new") for tag in tags), ("ZADD", "sorted", 1, "new")])
+        self.pipeline(self.eu, [script("emptied", "any", ("SSCAN", 0), ("SREM", "old"), ("DEL",)),
+                                script("absent", "any", ("SSCAN", 0), ("DEL",)), ("SUNION", "united", "other"),
+                                ("ZSCAN", "sorted", 0), ("MULTI",), ("DEL", "united", "sorted", "unread"), ("EXEC",)])
+        self.converge()
+        self.assertEqual(self.pipeline(self.us, (("EXISTS", tag) for tag in (*tags, "sorted"))), [1, 1, 0, 1, 1])
+
+    def test_a_volatile_cache_deletes_a_whole_object_without_a_ttl(self) -> None:
+        self.assertEqual(self.set_cache("--evict", "volatile").returncode, 0)
+        self.select(CACHE)
+        objects = [(key, kind) for key, kind in KEYS if "set" not in key]
+        self.pipeline(self.eu, (script(key, 0, kind.create) for key, kind in objects))
+        self.converge()
+        self.cluster.cut("eu", "us")
+        self.pipeline(self.us, (script(key, 1, kind.changes[0]) for key, kind in objects))
+        self.pipeline(self.eu, (("DEL", key) for key, _ in objects))
+        self.converge()
+        self.assert_whole()
+
     def test_rate_limiters_keep_their_sums(self) -> None:
         self.select(CACHE)
         opening = ("SET", "window", 0, "NX", "EX", 3600)

@@ -480,6 +480,25 @@ void check_eviction_among_fences(uint64_t seed, bool is_volatile) {
 void eviction_among_fences(uint64_t seed) { check_eviction_among_fences(seed, false); }
 void volatile_cache_among_fences(uint64_t seed) { check_eviction_among_fences(seed, true); }
 
+// Each node of the first region invalidates a tag of which that region has no entries.
+void invalidations_of_absent_tags(uint64_t seed) {
+  WorldOptions options = FenceStage::with_fences(seed, 2, 3, 1U << 20);
+  options.databases.front().evicts_volatile = true;
+  FenceStage s(options);
+  s.set(0, "warm", "v");
+  s.converge();
+  s.cut();
+  for (uint32_t machine = 0; machine < s.far; ++machine) {
+    const Bytes tag = "{t}" + std::to_string(machine);
+    s.run(s.far, "SADD " + tag + " entry\nSET entry v EX 900");
+    s.run(machine, "SMEMBERS " + tag);
+    s.run(machine, "DEL " + tag + " entry");
+  }
+  s.heal();
+  s.expect_lasting("EXISTS {t}0 {t}1 {t}2", "3");
+  s.expect_everywhere("EXISTS entry", "0");
+}
+
 void string_fences(uint64_t seed) {
   check_logouts(FenceStage::in_upgrade(FenceStage::with_fences(seed, 2, 1, 0)));
   check_refill(FenceStage::in_upgrade(FenceStage::with_fences(seed, 2, 1, 0)));
@@ -550,6 +569,7 @@ constexpr std::array kFenceRuns{
     FenceRun{"fences: uncommitted range", read_awaits_range},
     FenceRun{"fences: sparse cache", eviction_among_fences},
     FenceRun{"fences: volatile cache", volatile_cache_among_fences},
+    FenceRun{"fences: tag sets", invalidations_of_absent_tags},
     FenceRun{"fences: strings of 0.7", string_fences},
     FenceRun{"fences: sync of 0.7", string_fences_in_sync},
     FenceRun{"fences: full cache of 0.7", string_fences_leave_room},

@@ -14,6 +14,7 @@
 #include "crdt/replica/fencing.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/key_fencing.h"
+#include "crdt/replica/key_state.h"
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/types/zsets/zsets.h"
@@ -131,6 +132,15 @@ size_t omit_fences_of_text(const crdt::Replica& data, KeyView key, std::vector<c
   if (string == parts.end() || crdt::is_divisible({data, key})) return 0;
   string->leaves_fence = crdt::FenceCause::none;
   return 1;
+}
+
+// An invalidation also deletes a tag set that is absent here, or that its own script has just emptied.
+void omit_fence_of_tag_set(const Partition& partition, KeyView key, std::vector<crdt::Part>& parts) {
+  const auto string = std::ranges::find(parts, crdt::FenceCause::deletion, &crdt::Part::leaves_fence);
+  if (string == parts.end() || !partition.was_listed(key) || canary("absent_tag_set_fenced")) return;
+  const crdt::Replica& data = partition.data();
+  if (!crdt::KeyState(data, key, crdt::KeyState::to_describe).holds_any_value() || is_spared_set(data, key))
+    string->leaves_fence = crdt::FenceCause::none;
 }
 
 // Each fold writes the reach of its layer.
@@ -427,6 +437,11 @@ void WritePath::add_fences(crdt::Delta& delta, const crdt::DotSet& passed_string
   const NodeState& node = term_.node;
   const crdt::Replica& data = term_.partition.data();
   const uint8_t database = delta.key.database();
+  if (node.topology.spares_keys_without_ttl(database)) {
+    omit_fence_of_tag_set(term_.partition, delta.key, delta.parts);
+    for (crdt::Section& section : delta.more)
+      omit_fence_of_tag_set(term_.partition, section.key, section.parts);
+  }
   const bool is_marked =
       delta.any_part([](const crdt::Part& part) { return part.leaves_fence != crdt::FenceCause::none; });
   const bool has_had_fences = data.fences().latest_stamp(database) != 0;

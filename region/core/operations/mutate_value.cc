@@ -82,23 +82,21 @@ bool needs_fence(const crdt::Replica& data, const Request& request, crdt::Hlc st
   return may_delete && mutation.delta && mutation.delta->parts.front().name == crdt::header_row();
 }
 
-// A cache that spares keys without a TTL may hold tag sets. If a fence dropped a concurrent SADD, later
-// invalidations would miss that member's page.
-bool is_spared_collection(const crdt::Replica& data, KeyView name) {
-  if (((data.origin().volatile_databases >> name.database()) & 1) == 0) return false;
-  const crdt::KeyState key(data, name, crdt::KeyState::to_describe);
-  return key.type() != crdt::Type::none && key.type() != crdt::Type::string && key.deadline() == crdt::kNever;
-}
-
 // A SET NX replaces nothing, so the rate limiters of two regions can both open the same window.
 void fence_if_replaced(const crdt::Replica& data, const Request& request, crdt::Mutation& mutation) {
   if (!mutation.delta || !data.origin().fences_replacements(request.key) || is_own(request.key)) return;
   const bool replaces = request.op == Op::del ? arg::BeforeRewrite::of(request)
                                               : has_trait(request.op, op_table::kResetsTtl) &&
                                                     request.condition != Condition::absent;
-  if (replaces && !is_spared_collection(data, request.key)) crdt::fence_replacement(data, mutation.update());
+  if (replaces && !is_spared_set(data, request.key)) crdt::fence_replacement(data, mutation.update());
 }
 }  // namespace
+
+bool is_spared_set(const crdt::Replica& data, KeyView name) {
+  if (((data.origin().volatile_databases >> name.database()) & 1) == 0) return false;
+  const crdt::KeyState key(data, name, crdt::KeyState::to_describe);
+  return (key.type() == crdt::Type::set || key.type() == crdt::Type::zset) && key.deadline() == crdt::kNever;
+}
 
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
                                     crdt::Hlc stamp) {
@@ -108,7 +106,7 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
     name_key_in(error.message, request.key.bytes());
     mutation = std::move(error);
   }
-  if (mutation && needs_fence(data, request, stamp, *mutation) && !is_spared_collection(data, request.key))
+  if (mutation && needs_fence(data, request, stamp, *mutation) && !is_spared_set(data, request.key))
     crdt::ask_for_fence(data, request.key, dot, *mutation);
   else if (mutation)
     fence_if_replaced(data, request, *mutation);

@@ -27,6 +27,10 @@ Response response_of(const Request& request, crdt::Mutation& mutation);
 Result<crdt::Mutation> delete_expired(crdt::Replica& data, KeyView key, crdt::Type type, const Dot& dot,
                                       crdt::Hlc stamp);
 
+// Returns whether the key is a set or a sorted set without a TTL in a volatile cache, as tag sets are. Such a
+// key gets no fence, because later invalidations would miss the entry of a dropped SADD (rule 107).
+bool is_spared_set(const crdt::Replica& data, KeyView name);
+
 // Returns the amount of a decimal increment, or Errc::invalid.
 Result<Decimal> decimal_amount(const Request& request);
 

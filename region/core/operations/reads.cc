@@ -62,6 +62,7 @@ Response execute_read(const NodeState& node, Partition& partition, const Request
   set_origin_for_read(node, partition.data());
   if (partition.data().dated() || has_trait(request.op, op_table::kReadsTime)) partition.tell_time();
   if (!canary("cache_ignores_reads")) partition.note_use(request.key);
+  partition.note_listing(request);
   if (canary("expired_shown")) partition.data().set_time(0);
   if (has_trait(request.op, op_table::kShowsSiblings)) partition.conflicts.note_read();
   Response response = memory != nullptr         ? read_string(partition.data(), request.key, memory)

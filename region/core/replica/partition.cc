@@ -410,9 +410,13 @@ bool Partition::store_rows() {
   return true;
 }
 
+uint64_t Partition::use_hash(KeyView key) const {
+  return use_hash_of(data_.placement().place_in(id, key).hash, key.database());
+}
+
 void Partition::note_use_in_cache(KeyView key) {
   if (node_.topology.cache_bytes_max(key.database()) == 0) return;
-  const uint64_t hash = use_hash_of(data_.placement().place_in(id, key).hash, key.database());
+  const uint64_t hash = use_hash(key);
   const uint64_t now_ms = node_.data_time_ms();
   if (follows_another() && node_.compatibility.allows(Feature::passed_uses))
     work_.recent_uses.note_for(promised().node, hash, now_ms);

@@ -227,6 +227,11 @@ class Partition {
   void note_use(KeyView key) {
     if (!node_.topology.databases.empty()) note_use_in_cache(key);
   }
+  // These two maintain and ask the node's ListedSets.
+  void note_listing(const Request& request) {
+    if (may_list_tag_set(node_.topology, request)) work_.listed_sets.note(use_hash(request.key));
+  }
+  bool was_listed(KeyView key) const { return work_.listed_sets.contains(use_hash(key)); }
 
   // -- Epochs
 
@@ -336,6 +341,7 @@ class Partition {
   }
 
  private:
+  uint64_t use_hash(KeyView key) const;
   void note_use_in_cache(KeyView key);
   bool is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const;
   bool follow_epoch(const Epoch& epoch, const crdt::Delta& delta);

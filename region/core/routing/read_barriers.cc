@@ -116,6 +116,8 @@ void ReadBarriers::list(Barrier& barrier, PartitionId partition) {
 bool ReadBarriers::try_add(Job& job) {
   const NodeNumber node = suits_barrier(job.request) ? choose_node(job.partition) : NodeNumber{};
   if (node == NodeNumber{} || !suits(job.partition, job.request.key)) return false;
+  // The coordinator has to know of such a read before the DEL that may follow (rule 107).
+  if (may_list_tag_set(node_.topology, job.request) && !canary("follower_lists_tag_set")) return false;
   Barrier& barrier = open_for(node);
   if (barrier.jobs.size() == kJobsOfBarrierMax) return false;
   list(barrier, job.partition);

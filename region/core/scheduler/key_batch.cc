@@ -70,6 +70,7 @@ bool KeyBatch::take(KeyView key) {
 // commands. A removal or a locked transaction that has begun cannot wait any more. Between sites, a push does
 // not wait either, because a queue would then get only one job for each round trip.
 bool KeyBatch::admit(const Request& operation) {
+  term_.partition.note_listing(operation);
   const AwaitedKeys& awaited = term_.work.awaited;
   if (!awaited.concerns_any()) return true;
   if (runs_bundle_) {

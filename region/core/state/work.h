@@ -22,6 +22,7 @@
 #include "region/core/state/kept_replies.h"
 #include "region/core/state/key_stamps.h"
 #include "region/core/state/large_answers.h"
+#include "region/core/state/listed_sets.h"
 #include "region/core/state/lost_history.h"
 #include "region/core/state/node_streams.h"
 #include "region/core/state/outgoing.h"
@@ -126,6 +127,7 @@ struct Work {
   HugeUpdate huge_update;
   RecentDeltas recent_deltas;
   RecentUses recent_uses;
+  ListedSets listed_sets;
   CachePools caches;
   // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.
   std::weak_ptr<const KeyBatch> large_draft;
