@@ -7,10 +7,12 @@ change removes the base. A read that finds a key without its base has therefore 
 import json
 import os
 import random
+from contextlib import closing
+from http.client import HTTPConnection
 from subprocess import CompletedProcess
 from typing import Any, Callable, Iterable, NamedTuple
 
-from cluster import Cluster, ClusterTest, main, rounds, wait_until
+from cluster import HTTP_PORT_OFFSET, Cluster, ClusterTest, main, rounds, wait_until
 from resp_client import Client, Error
 
 CACHE, SESSIONS = 1, 2
@@ -139,6 +141,23 @@ class WholeOrAbsent(ClusterTest):
     def test_random_changes_where_deletes_win(self) -> None:
         self.run_random_commands(SESSIONS)
 
+    def change_keys_in_a_cut(self, keys: list[tuple[str, Kind]]) -> None:
+        self.pipeline(self.eu, (script(key, 0, kind.create) for key, kind in keys))
+        self.converge()
+        self.cluster.cut("eu", "us")
+        self.pipeline(self.us, (script(key, 1, kind.changes[0]) for key, kind in keys))
+
+    def test_typed_http_deletes_and_empty_results_remove_whole_keys(self) -> None:
+        self.cluster.run("topology", "database", "0", "--deletes-win", "-t", self.cluster.topology)
+        self.change_keys_in_a_cut(KEYS)
+        with closing(HTTPConnection("127.0.0.1", self.cluster.port("eu-1") + HTTP_PORT_OFFSET)) as http:
+            for path in "map/hash:0", "set/set:0", "zset/zset:0", "list/list:0":
+                http.request("DELETE", "/v1/" + path)
+                self.assertEqual(http.getresponse().read(), b"")
+        self.pipeline(self.eu, [("SINTERSTORE", "set:1", "absent"), ("ZRANGESTORE", "zset:1", "absent", 0, -1)])
+        self.converge()
+        self.assert_whole()
+
     def test_an_outage_refuses_no_write_bounds_the_fences_and_tears_no_key(self) -> None:
         self.select(CACHE)
         self.pipeline(self.us, (script(key, 0, kind.create) for key, kind in KEYS))
@@ -246,10 +265,7 @@ class WholeOrAbsent(ClusterTest):
         self.assertEqual(self.set_cache("--evict", "volatile").returncode, 0)
         self.select(CACHE)
         objects = [(key, kind) for key, kind in KEYS if "set" not in key]
-        self.pipeline(self.eu, (script(key, 0, kind.create) for key, kind in objects))
-        self.converge()
-        self.cluster.cut("eu", "us")
-        self.pipeline(self.us, (script(key, 1, kind.changes[0]) for key, kind in objects))
+        self.change_keys_in_a_cut(objects)
         self.pipeline(self.eu, (("DEL", key) for key, _ in objects))
         self.converge()
         self.assert_whole()

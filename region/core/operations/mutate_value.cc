@@ -69,12 +69,14 @@ bool needs_fence(const crdt::Replica& data, const Request& request, crdt::Hlc st
                  const crdt::Mutation& mutation) {
   if (((data.origin().fenced_databases >> request.key.database()) & 1) == 0 || is_own(request.key))
     return false;
+  const bool deletes_collection = mutation.delta && data.origin().has_key_fences;
   if (request.op == Op::del) {
     if (arg::BeforeRewrite::of(request)) return false;
-    if (arg::SparesExpired::of(request)) return mutation.delta.has_value();
-    return std::ranges::none_of(kCountsOfTypes,
-                                [&](const auto& one) { return arg::OnlyTypeOf::of(request) == one.first; });
+    const auto is_named = [&](const auto& one) { return arg::OnlyTypeOf::of(request) == one.first; };
+    if (std::ranges::any_of(kCountsOfTypes, is_named)) return deletes_collection;
+    return mutation.delta || !arg::SparesExpired::of(request);
   }
+  if (has_trait(request.op, op_table::kRemovesIfEmpty)) return request.args.empty() && deletes_collection;
   if (request.op == Op::set)
     return mutation.delta && request.condition != Condition::absent && request.expiry.gives_deadline() &&
            expiry_time_of(request.expiry, stamp, data.lead()) <= stamp.wall_ms();
@@ -119,7 +121,7 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
   partition.data().set_origin(origin_of(node));
   // Here the delta of a large set may omit parts to save memory. mutate_value() does not allow that, because
   // scripts and transactions use it too, and their KeyDraft needs all parts.
-  if (request.op == Op::sreplace && !has_condition(request)) {
+  if (request.op == Op::sreplace && !has_condition(request) && !request.args.empty()) {
     auto mutation =
         crdt::sets::replace(partition.data(), request.key, {request.args.begin(), request.args.end()}, dot,
                             stamp, node.clears.merged_at_once_max);
