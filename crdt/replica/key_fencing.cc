@@ -119,6 +119,17 @@ void fence_replacement(const Replica& replica, Delta& replacement) {
     find_part(replacement, string_row())->leaves_fence = FenceCause::replacement;
 }
 
+void fence_change_into_text(const Replica& replica, KeyView key, const Dot& dot, std::vector<Part>& parts) {
+  const auto string = std::ranges::lower_bound(parts, string_row(), {}, &Part::name);
+  if (string == parts.end() || string->name != string_row() || string->leaves_fence != FenceCause::none)
+    return;
+  const Live* value = find(string->live, dot);
+  if (value == nullptr || value->is_head() || value->value.empty() || Decimal::parse(value->value)) return;
+  if (is_divisible({replica, key}) && KeyState(replica, key, KeyState::to_describe).type() == Type::string &&
+      !canary("appended_number_not_fenced"))
+    string->leaves_fence = FenceCause::replacement;
+}
+
 // The parts remove nothing. They tell observers that the update deletes the key.
 Delta evict_by_fence(const Replica& replica, KeyView key, const Dot& dot) {
   Delta update = KeyRows(replica, key).begin_delta(dot);

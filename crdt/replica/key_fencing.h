@@ -21,6 +21,9 @@ bool is_divisible(const KeyRows& key);
 void ask_for_fence(const Replica& replica, KeyView key, const Dot& dot, Mutation& deletion);
 // Marks an update that clears its key, if the key is divisible.
 void fence_replacement(const Replica& replica, Delta& replacement);
+// Marks a section that changes a divisible string into text, as an APPEND to a number does. The eviction of
+// that text will leave no fence.
+void fence_change_into_text(const Replica& replica, KeyView key, const Dot& dot, std::vector<Part>& parts);
 // Returns an update that removes the whole key by a fence alone, however large the key is.
 Delta evict_by_fence(const Replica& replica, KeyView key, const Dot& dot);
 // Returns an update that removes all keys of the range around `key`, together with their fences.

@@ -344,6 +344,21 @@ void replaced_number_stays_whole(uint64_t seed) {
   s.expect_lasting("EXISTS k", "0");
 }
 
+// The eviction of text leaves no fence, so the change of a number into text has to leave one.
+void appended_number_stays_whole(uint64_t seed) {
+  FenceStage s(seed, 2, 1, 64U << 10);
+  s.run(0, "MSET {n}1 1000 {n}2 1000");
+  s.converge();
+  s.cut();
+  s.run(s.far, "INCR {n}1\nINCR {n}2");
+  s.run(0, "APPEND {n}1 x\nSETBIT {n}2 0 1");
+  s.world.run_for(Duration::seconds(1));
+  for (int i = 0; i < 100; ++i) s.set(0, "page" + std::to_string(i), Bytes(8'000, 'p'));
+  s.expect_reply(0, "EXISTS {n}1 {n}2", "0");
+  s.heal();
+  s.expect_lasting("EXISTS {n}1 {n}2", "0");
+}
+
 // The first region has no room for the fence of "k" during the outage.
 void fences_of_long_outage(uint64_t seed) {
   FenceStage s(seed, 2, 1, 64U << 10);
@@ -563,6 +578,7 @@ constexpr std::array kFenceRuns{
     FenceRun{"fences: pending save", save_pending_in_horizon},
     FenceRun{"fences: whole keys", cached_keys_stay_whole},
     FenceRun{"fences: replacement", replaced_number_stays_whole},
+    FenceRun{"fences: appended number", appended_number_stays_whole},
     FenceRun{"fences: long outage", fences_of_long_outage},
     FenceRun{"fences: stand-in", fences_await_stand_in},
     FenceRun{"fences: erased range", observers_of_erased_range},

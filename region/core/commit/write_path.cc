@@ -437,23 +437,25 @@ void WritePath::add_fences(crdt::Delta& delta, const crdt::DotSet& passed_string
   const NodeState& node = term_.node;
   const crdt::Replica& data = term_.partition.data();
   const uint8_t database = delta.key.database();
-  if (node.topology.spares_keys_without_ttl(database)) {
-    omit_fence_of_tag_set(term_.partition, delta.key, delta.parts);
-    for (crdt::Section& section : delta.more)
-      omit_fence_of_tag_set(term_.partition, section.key, section.parts);
-  }
+  const auto for_each_section = [&delta](const auto& visit) {
+    visit(delta.key, delta.parts);
+    for (crdt::Section& section : delta.more) visit(section.key, section.parts);
+  };
+  if (node.topology.cache_bytes_max(database) > 0 && origin_of(node).fences_replacements(delta.key))
+    for_each_section([&](KeyView key, std::vector<crdt::Part>& parts) {
+      if (node.topology.spares_keys_without_ttl(database)) omit_fence_of_tag_set(term_.partition, key, parts);
+      if (!is_own(key)) crdt::fence_change_into_text(data, key, delta.dot(), parts);
+    });
   const bool is_marked =
       delta.any_part([](const crdt::Part& part) { return part.leaves_fence != crdt::FenceCause::none; });
   const bool has_had_fences = data.fences().latest_stamp(database) != 0;
   // A fence that another node has written proves the agreement.
   const bool fences_keys = has_had_fences || (is_marked && node.compatibility.allows(Feature::key_fences));
   if (fences_keys && is_marked && has_full_replica(node, term_.partition.id) &&
-      node.held.fences.bytes() > kFenceBytesOfFullDisk) {
-    uint64_t& omitted = term_.work.counted.fences_dropped[database];
-    omitted += omit_fences_of_text(data, delta.key, delta.parts);
-    for (crdt::Section& section : delta.more)
-      omitted += omit_fences_of_text(data, section.key, section.parts);
-  }
+      node.held.fences.bytes() > kFenceBytesOfFullDisk)
+    for_each_section([&](KeyView key, std::vector<crdt::Part>& parts) {
+      term_.work.counted.fences_dropped[database] += omit_fences_of_text(data, key, parts);
+    });
   if (fences_keys) crdt::carry_key_fences(data, node.topology.cache_bytes_max(database) > 0, delta);
   if (is_marked || node.held.fences.scopes().contains({term_.partition.id, database}))
     crdt::carry_fences(data, passed_strings, delta);
