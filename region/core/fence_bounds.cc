@@ -65,7 +65,10 @@ bool FenceBounds::visit_next_entry(Scope scope, const Wake& wake) {
   const Bytes first = FenceIndex::name_before(scope, 0);
   std::vector<FenceIndex::Entry> entries = held_.fences.read(scope, std::max(progress.cursor, first), 1);
   if (entries.empty()) entries = held_.fences.read(scope, first, 1);
-  if (entries.empty()) return false;
+  if (entries.empty()) {
+    held_.fences.read(scope, {}, 1);  // A repair can leave a tally without entries, which this resets.
+    return false;
+  }
   const FenceIndex::Entry& entry = entries.front();
   progress.cursor = entry.name;
   const bool is_stale =

@@ -558,6 +558,9 @@ void fence_story_alone(uint64_t seed) {
   if (result.violation) expect(false, result.violation->property + ": " + result.violation->what);
 }
 
+// In this history, a follower repairs a damaged row, and counts a fence that it no longer has.
+void tally_after_repair(uint64_t) { fence_story_alone(107); }
+
 struct FenceRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -565,6 +568,7 @@ struct FenceRun {
 
 constexpr std::array kFenceRuns{
     FenceRun{"fences: story", fence_story_alone},
+    FenceRun{"fences: tally after repair", tally_after_repair},
     FenceRun{"fences: logouts", logouts_across_cut},
     FenceRun{"fences: refill", refill_behind_fence},
     FenceRun{"fences: restart", fences_after_restart},
