@@ -53,6 +53,19 @@ TEST_CASE("streams: the outbox has lost what the other region lacks, that region
   CHECK(regions.a.pulls_done() == 0);
 }
 
+TEST_CASE("streams: a new coordinator pulls the partition, the sender learns that without a further write",
+          "[wan]") {
+  TwoRegions regions;
+  regions.a.set("first", "1");
+  REQUIRE(regions.run_until([&] { return regions.a.all_acknowledged(); }));
+  regions.run_for(Duration::seconds(5));
+  regions.a.set("lost", "2");
+  regions.a.drop_log();
+  regions.b.forget_streams();
+  REQUIRE(regions.run_until([&] { return regions.b.get("lost") == "2"; }));
+  CHECK(regions.run_until([&] { return regions.a.lag().dots == 0; }));
+}
+
 TEST_CASE("streams: updates come before those that they lack, all of them enter", "[wan]") {
   TwoRegions regions;
   crdt::Site issuer(9);

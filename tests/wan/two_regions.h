@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <vector>
@@ -51,6 +52,11 @@ class MemoryRegion final : public wan::Port {
   void set_room(bool room) { room_ = room; }
   // The log has grown too large: updates that the other region lacks can no longer be sent one by one.
   void drop_log();
+  // The region forgets its streams, as if another of its nodes had become the coordinator.
+  void forget_streams() {
+    std::destroy_at(&streams_);
+    std::construct_at(&streams_, *this);
+  }
   // A session waits here for all that had entered the other region up to `stamp`.
   void wait_for(crdt::Hlc stamp) { wanted_ = stamp; }
   bool waits() const { return covered_ < wanted_; }

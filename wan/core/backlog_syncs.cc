@@ -96,14 +96,14 @@ void Streams::offer_backlog(const Key& key, Sending& sending) {
     sending.stream.acknowledge(now_.monotonic, port_.outbox(key.first), *lacks);
 }
 
-// Answers an offer of updates that are already committed here. The sender pauses its stream while it offers a
-// sync, so no batch would trigger a replacement for a lost Ack.
+// Answers an offer of updates that are already committed here. No batch may follow the offer, so nothing else
+// would replace a lost Ack, or tell the sender of a new coordinator that has fetched those updates.
 void Streams::acknowledge_again(const Exchange& offer) {
-  if (port_.backlog_sync_bytes() == 0 || offer.lacks.empty()) return;
-  const auto at = receiving_.find({offer.partition, port_.region_of(from_)});
-  if (at == receiving_.end() || !port_.committed(offer.partition).covers(offer.lacks)) return;
-  at->second.told.clear();
-  ack_soon(at->first, at->second);
+  const RegionId region = port_.region_of(from_);
+  if (of_region(offer.lacks, region).empty() || !port_.committed(offer.partition).covers(offer.lacks)) return;
+  Receiving& receiving = open_receiving(offer.partition, from_);
+  receiving.told.clear();
+  ack_soon({offer.partition, region}, receiving);
 }
 
 void Streams::tell_unsent(PartitionId partition) {
