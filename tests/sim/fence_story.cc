@@ -253,8 +253,9 @@ class FenceStory {
 
   // The fences of these long keys exceed four shares of a whole database, so ranges have to replace them.
   void overflow_fences() {
-    for (int i = 0; i < 64; ++i)
-      send({.op = Op::del, .key = Key("g:" + std::to_string(i) + Bytes(12'000, '.'), kCacheDatabase)},
+    for (size_t i = 0; i < kOverflowKeys; ++i)
+      send({.op = Op::del,
+            .key = Key("g:" + std::to_string(i) + Bytes(kOverflowKeyBytes, '.'), kCacheDatabase)},
            [](const Ack&) {});
   }
 

@@ -14,6 +14,9 @@
 
 namespace atolldb::sim {
 
+// The story may delete this many long keys at once, so that their fences overflow.
+inline constexpr size_t kOverflowKeys = 64, kOverflowKeyBytes = 12'000;
+
 // Gives the plan's topology the settings of both databases.
 void plan_fence_story(Plan& plan);
 

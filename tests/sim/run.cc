@@ -37,9 +37,16 @@ constexpr Duration kChangeBound = Duration::seconds(60);
 Duration time_on_slow_links(const Plan& plan) {
   constexpr uint64_t kCrossings = 4;
   const uint64_t rate = plan.world.network.far_bytes_per_second;
-  uint64_t bytes = 0;
+  uint64_t bytes = plan.world.databases.empty() ? 0 : kOverflowKeys * kOverflowKeyBytes;
   for (const PlannedOperation& op : plan.operations) bytes += op.value.size();
   return rate == 0 ? Duration{} : Duration::seconds(static_cast<int64_t>(kCrossings * bytes / rate));
+}
+
+// The burst of the fence story can overflow a small log. Its updates then wait for the offer of a sync.
+Duration time_for_overflow(const Plan& plan) {
+  const bool may_overflow =
+      !plan.world.databases.empty() && plan.world.disk.log_bytes_max < kOverflowKeys * kOverflowKeyBytes;
+  return Duration::seconds(may_overflow ? 5 : 0);
 }
 
 class Runner {
@@ -462,7 +469,7 @@ class Runner {
     if (plan_.clock_jumps) add_verdict(clock_jumps_.judge(evidence));
     result_.clock_jumps = clock_jumps_.jumps();
     for (const Check check : all_checks()) add_verdict(check(evidence));
-    add_verdict(check_starvation(evidence, plan_, time_on_slow_links(plan_)));
+    add_verdict(check_starvation(evidence, plan_, time_on_slow_links(plan_) + time_for_overflow(plan_)));
     for (uint32_t i = 0; i < world_.machines(); ++i)
       if (!result_.violation && world_.fatal(i) && world_.belongs(i) && !faults_.lost(world_.region_of(i)))
         result_.violation =
