@@ -104,6 +104,7 @@ Readiness::Others Readiness::survey_peers() const {
   Others out;
   out.heard.hears_all_regions = true;
   for (const auto& [number, peer] : node_.state().peers.all()) {
+    if (peer.up) add_region(out.up_regions, peer.region);
     if (!peer.up) {
       out.heard.hears_all_regions &= peer.local;
     } else if (!has_feature(peer, region::Feature::health)) {
@@ -157,6 +158,9 @@ uint64_t Readiness::advance_return(const Others& others) {
     if (!contains(others.serving_regions, region) && !canary("failed_region_is_awaited"))
       add_region(failed_regions_, region);
   if (!gate_.has_followed()) failed_regions_.clear();
+  for (const RegionId region : others.up_regions)
+    if (!canary("heard_region_is_relayed")) add_region(heard_regions_, region);
+  if (!gate_.is_open()) heard_regions_.clear();
   const std::vector<RegionId> missed = regions_with_missed_writes();
   const uint64_t absent = absent_regions(others, missed);
   gate_.advance(state.now.monotonic, others.heard, progress_of_return(others, missed, absent));
@@ -194,7 +198,8 @@ uint64_t Readiness::absent_regions(const Others& others, const std::vector<Regio
   const region::NodeState& state = node_.state();
   uint64_t regions = 0;
   for (const RegionId region : gate_.is_open() || canary("late_failure_is_ignored") ? missed : state.present)
-    if (region != state.region && !contains(others.serving_regions, region))
+    if (region != state.region && !contains(others.serving_regions, region) &&
+        !contains(heard_regions_, region))
       regions |= wan::Shipments::bit_of(region);
   for (const topology::RegionState& other : state.revision.regions)
     if (other.step == topology::RegionStep::levelling && !canary("departed_region_is_forgotten"))

@@ -46,6 +46,7 @@ class Readiness {
     ReturnGate::Heard heard;
     std::vector<RegionId> serving_regions;    // This does not include the node's own region.
     std::vector<RegionId> confirmed_regions;  // These serving regions are not provisional.
+    std::vector<RegionId> up_regions;         // These regions have a node that is up.
     std::vector<RegionId> out_regions;    // These other regions have a node that is `down` or `returning`.
     std::vector<RegionId> mixed_regions;  // These other regions have running nodes before format 17.
     bool has_healthy_node = false;
@@ -74,6 +75,8 @@ class Readiness {
   ReturnGate gate_;
   // These regions were seen in an outage after this region had caught up, so applications have left them.
   std::vector<RegionId> failed_regions_;
+  // These regions have been up while the gate was open, so a backlog of theirs would have closed the gate.
+  std::vector<RegionId> heard_regions_;
   std::optional<Instant> updated_at_;
   Duration suspended_;  // This was Host::suspended_time() at the last update.
   // While the node is fit, all of its partitions were last served at this time.

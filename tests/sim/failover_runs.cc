@@ -346,6 +346,7 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: health, late relay", relay_follows_cut},
       {"failover: health, paused relay", pause_interrupts_relay},
       {"failover: health, early cut", cut_follows_start},
+      {"failover: health, needless relay", cut_precedes_reports},
       {"failover: health, flapping", quorum_flaps},
       {"failover: health, site", cut_off_site_is_down},
       {"failover: sites", sites_survive_faults},

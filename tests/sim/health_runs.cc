@@ -390,6 +390,27 @@ void cut_follows_start(uint64_t seed) {
          "a cut takes a region out that has missed no write");
 }
 
+void cut_precedes_reports(uint64_t seed) {
+  OutageStage at(Stage::options(seed, 3, 1));
+  at.kill({0, 1, 2});
+  at.start({0, 1, 2});
+  const auto is_provisional = [&](uint32_t machine) {
+    return at.world.engine(machine).health().is_provisional;
+  };
+  const auto are_all_ready = [&] {
+    for (uint32_t i = 0; i < 3; ++i)
+      if (!at.world.serves(i) || at.state(i) != HealthState::serving) return false;
+    return true;
+  };
+  expect(at.world.run_until(are_all_ready, Duration::seconds(8), Duration::millis(5)),
+         "a region is not ready");
+  const uint32_t reader = is_provisional(0) ? 0 : is_provisional(1) ? 1 : 2;
+  at.world.cut(reader, (reader + 1) % 3);
+  const auto asks_for_relay = [&] { return at.world.engine(reader).health().absent_regions != 0; };
+  expect(!at.world.run_until(asks_for_relay, Duration::seconds(10), Duration::millis(20)),
+         "a cut after a start makes a ready region ask for a relay");
+}
+
 void quorum_flaps(uint64_t seed) {
   OutageStage at(seed);
   int returns = 0;

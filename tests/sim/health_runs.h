@@ -38,6 +38,8 @@ void relay_follows_cut(uint64_t seed);
 void pause_interrupts_relay(uint64_t seed);
 // A cut that begins just after a start, while a region is still provisional, takes no region out of service.
 void cut_follows_start(uint64_t seed);
+// Such a cut also starts no relay, which would carry the writes that are made during the cut.
+void cut_precedes_reports(uint64_t seed);
 // A region whose quorum comes and goes every 5 s returns at most three times in two minutes.
 void quorum_flaps(uint64_t seed);
 // A site of a stretched cluster is `down` while it is cut off, and is never `returning`.
