@@ -28,6 +28,14 @@ def cache_bytes(cluster: Cluster, node: str) -> int:
     return int(cluster.status(node)["databases"][1]["bytes"])
 
 
+def call_once(cluster: Cluster, region: str, *words: str) -> object:
+    try:
+        with Client(cluster.port(f"{region}-1")) as client:
+            return client.call(*words)
+    except (EOFError, ConnectionError) as closed:
+        return closed
+
+
 class Cleanup(ClusterTest):
     def assert_within_size(self, cluster: Cluster, node: str, kind: str) -> None:
         """During a cut, the cache also drops whole ranges of keys, so it may be far from full."""
@@ -78,13 +86,14 @@ class Cleanup(ClusterTest):
                 else:
                     self.skipTest("the keys have expired before the disks were full")
             cluster.heal()
-            for side, client in enumerate(clients):
-                wait_until("a key has expired", lambda: client.call("GET", f"{side}:0") is None)
-            wait_until("eu has the extension", lambda: clients[0].call("GET", "session") == b"user=7")
+            # The region that stays full for longer steps back, and closes its connections once.
+            for side, region in enumerate(cluster.regions):
+                wait_until("a key has expired", lambda: call_once(cluster, region, "GET", f"{side}:0") is None)
+            wait_until("eu has the extension", lambda: call_once(cluster, "eu", "GET", "session") == b"user=7")
             cluster.atoll("digest", "--wait", "60")
             wait_until("no disk is full", lambda: all(cluster.status(node)["has_room"] for node in cluster.names()))
-            for client in clients:
-                wait_until("writes resume", lambda: not isinstance(client.call("SET", "after", "value"), Error))
+            for region in cluster.regions:
+                wait_until("writes resume", lambda: call_once(cluster, region, "SET", "after", "value") == "OK")
             print(f"writes resumed {time.time() - expiry:.0f} s after the expiry", flush=True)
 
     def test_two_full_regions_recover_and_keep_an_extension(self) -> None:
