@@ -40,7 +40,7 @@ def evict(directory: str) -> None:
 
 
 class Watcher:
-    """Also finds the daemons that start later. `peak_bytes` is the most memory of one daemon, without its page cache."""
+    """Also finds the daemons that start later. `peak_bytes` is the most memory of one daemon, less its page cache."""
 
     def __init__(self, directory: str, memory_megabytes: int) -> None:
         self.directory, self.memory_megabytes = directory, memory_megabytes
