@@ -435,6 +435,33 @@ void observers_of_erased_range(uint64_t seed) {
   expect(page.reset == region::ResetCause::synced, "a reader of the feed keeps the far region's erased keys");
 }
 
+// The other region's range arrives while a set in that range is half merged, and keyspace events are on.
+void erase_range_during_merge(uint64_t seed) {
+  WorldOptions options = FenceStage::with_fences(seed, 2, 1, 64U << 10);
+  options.backlog_sync_bytes = wan::kBacklogSyncBytes;
+  options.clears.merged_at_once_max = options.clears.merged_a_step = 1;
+  FenceStage s(options);
+  expect(s.world.subscriptions(0).add(pubsub::Kind::pattern, "__key*", 1).has_value(), "no subscription");
+  s.call(0, {.op = Op::announce});
+  s.call(0, {.op = Op::set_event_flags, .value = "KA"});
+  s.cut();
+  for (int i = 0; i < 20; ++i) s.set(s.far, "key" + std::to_string(i), "v");
+  s.world.run_for(Duration::seconds(5));
+  for (int i = 0; i < 1'500; ++i) s.run(s.far, "DEL gone" + std::to_string(i));
+  Bytes key;
+  for (int i = 0; i < 20 && key.empty(); ++i)
+    if (s.run(s.far, "EXISTS key" + std::to_string(i)) == "0") key = "key" + std::to_string(i);
+  expect(!key.empty(), "no range is erased");
+  Bytes command = "SADD " + key;
+  for (int i = 0; i < 40; ++i) command += " " + std::to_string(i);
+  s.run(0, command);
+  s.reconnect();
+  for (const Instant began = s.world.now(); s.run(0, command) == "0";)
+    expect(s.world.now() - began < Duration::seconds(60), "the range does not arrive");
+  s.converge();
+  s.expect_everywhere("SCARD " + key, s.run(0, "SCARD " + key));
+}
+
 // The followers' disks stall before the coordinator notices the outage, and begins to erase ranges.
 void read_awaits_range(uint64_t seed) {
   FenceStage s(seed, 2, 3, 64U << 10);
@@ -586,6 +613,7 @@ constexpr std::array kFenceRuns{
     FenceRun{"fences: long outage", fences_of_long_outage},
     FenceRun{"fences: stand-in", fences_await_stand_in},
     FenceRun{"fences: erased range", observers_of_erased_range},
+    FenceRun{"fences: range during a merge", erase_range_during_merge},
     FenceRun{"fences: uncommitted range", read_awaits_range},
     FenceRun{"fences: sparse cache", eviction_among_fences},
     FenceRun{"fences: volatile cache", volatile_cache_among_fences},

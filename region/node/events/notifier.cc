@@ -337,8 +337,9 @@ void Notifier::before_merge(region::Partition& partition, const crdt::Delta& del
   const auto erased = crdt::keys_in_erased_ranges(partition.data(), delta);
   if (erased && !canary("range_has_no_events")) {
     const std::vector<crdt::Part> no_parts;
+    // A half-merged key cannot be read. The end of its own merge reports what has become of that key.
     for (const Key& key : *erased)
-      if (!has_no_events(key))
+      if (!has_no_events(key) && !partition.data().is_half_merged(key))
         led->merging[in_steps ? 1 : 0].push_back(begin_change(*led, partition, delta, {key, no_parts}));
   }
   led->list_removals.erase(delta.dot());
