@@ -155,7 +155,8 @@ class DeadlinesOfKey {
     const Operation* const set = shown.op == Op::get ? setter(shown) : &shown;
     return std::ranges::any_of(operations_, [&](const Operation* o) {
       if (o == &by || o->rejected() || o->invoked >= by.returned) return false;
-      if (set != nullptr && o->returned < set->invoked && cannot_end(*o, *set)) return false;
+      // A write with an unknown outcome may take effect at any later time.
+      if (set != nullptr && o->done() && o->returned < set->invoked && cannot_end(*o, *set)) return false;
       if (takes_away(*o)) return true;
       const bool gives = o->lives_ms > 0 && o->op != Op::get && !o->condition_failed();
       return gives && o->invoked + life_of(*o) < by.returned + error_;
