@@ -64,7 +64,8 @@ bool StaleDeadlines::awaits_rows(const std::vector<DeadlineIndex::Due>& entries)
   if (std::exchange(is_fetching_, false)) return false;
   for (const DeadlineIndex::Due& entry : entries) {
     const Bytes header = crdt::row_key(entry.prefix, crdt::header_row());
-    if (const auto row = crdt::parse_row_key(header); row && prefetch_rows(node_, row->place))
+    if (const auto row = crdt::parse_row_key(header);
+        row && prefetch_rows(node_, row->place, storage::Detail::summaries))
       is_fetching_ = true;
   }
   return is_fetching_;
