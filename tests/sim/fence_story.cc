@@ -95,6 +95,8 @@ class FenceStory {
     FenceOracle oracle = {};
     // Each acknowledged write has a word or a bit with its own number, and its candidates.
     std::map<uint32_t, std::vector<Dot>> writes = {};
+    // These updates may contain a delete. An update that creates a key and deletes it again clears nothing.
+    std::set<Dot> deletes = {};
   };
 
   static Bytes word(uint32_t number) { return "<" + std::to_string(number) + ">"; }
@@ -151,7 +153,9 @@ class FenceStory {
       request.w = 1;
     request.by_user = region::should_guard(request, region::Guarding::all) && dice_.chance(2, 3);
     const std::string name = info_of(request.op).name + (" " + request.key.bytes().substr(0, 20)) + " " +
-                             (request.op == Op::bitfield ? word(numbers_) : request.value.substr(0, 6)) +
+                             (request.op == Op::bitfield
+                                  ? word(numbers_)
+                                  : request.value.substr(0, std::min<size_t>(request.value.find('\r'), 30))) +
                              (request.w == 1 ? " weak" : "");
     const Bytes key = request.key.bytes();
     const size_t first = world_.facts().updates().size();
@@ -270,7 +274,8 @@ class FenceStory {
 
   // -- The judge
 
-  void judge_delete(const Subject& subject, const Ack& ack) {
+  void judge_delete(Subject& subject, const Ack& ack) {
+    subject.deletes.insert(ack.candidates.begin(), ack.candidates.end());
     const bool wins = std::ranges::any_of(ack.candidates,
                                           std::bind_front(&FenceOracle::is_winning_delete, &subject.oracle));
     if (wins) world_.probes().hit(Probe::fence_left);
@@ -353,8 +358,8 @@ class FenceStory {
       return subject.oracle.find_missed_delete(dot, had_in_end_[partition_of(subject)]) != nullptr;
     };
     const auto must_show = [&](const Dot& dot) {
-      return subject.collection != nullptr && !subject.may_vanish && subject.oracle.follows_all_clears(dot) &&
-             had_in_end_[partition_of(subject)].contains(dot);
+      return subject.collection != nullptr && !subject.may_vanish && !subject.deletes.contains(dot) &&
+             subject.oracle.follows_all_clears(dot) && had_in_end_[partition_of(subject)].contains(dot);
     };
     for (const auto& [number, candidates] : subject.writes) {
       const bool is_shown = subject.is_bitmap ? crdt::BitField{.offset = bit(number)}.read(shown) == 1
