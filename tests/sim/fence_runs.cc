@@ -58,6 +58,11 @@ class FenceStage : public Stage {
     expect(wait([this] { return total("fenced_keys") == 0 && world.converged(); }, Duration::seconds(60)),
            "fences remain for a minute");
   }
+  void subscribe_to_key_events() {
+    expect(world.subscriptions(0).add(pubsub::Kind::pattern, "__key*", 1).has_value(), "no subscription");
+    call(0, {.op = Op::announce});
+    call(0, {.op = Op::set_event_flags, .value = "KA"});
+  }
   void leave_fences(int count) {
     for (int first = 0; first < count; first += 100) {
       Bytes command = "DEL";
@@ -401,9 +406,7 @@ void observers_of_erased_range(uint64_t seed) {
   s.world.on_message = [&notified](uint32_t, const pubsub::Message& message) {
     if (message.payload == "del") notified.emplace(pubsub::notified_key(message));
   };
-  expect(s.world.subscriptions(0).add(pubsub::Kind::pattern, "__key*", 1).has_value(), "no subscription");
-  s.call(0, {.op = Op::announce});
-  s.call(0, {.op = Op::set_event_flags, .value = "KA"});
+  s.subscribe_to_key_events();
   s.cut();
   region::TrackingPoll poll;
   for (int i = 0; i < 20; ++i) {
@@ -441,9 +444,7 @@ void erase_range_during_merge(uint64_t seed) {
   options.backlog_sync_bytes = wan::kBacklogSyncBytes;
   options.clears.merged_at_once_max = options.clears.merged_a_step = 1;
   FenceStage s(options);
-  expect(s.world.subscriptions(0).add(pubsub::Kind::pattern, "__key*", 1).has_value(), "no subscription");
-  s.call(0, {.op = Op::announce});
-  s.call(0, {.op = Op::set_event_flags, .value = "KA"});
+  s.subscribe_to_key_events();
   s.cut();
   for (int i = 0; i < 20; ++i) s.set(s.far, "key" + std::to_string(i), "v");
   s.world.run_for(Duration::seconds(5));
