@@ -276,6 +276,7 @@ bool LoggedStore::walk_meta(BytesView from, BytesView to, const RowVisitor& visi
 }
 
 Result<Bytes> LoggedStore::read_log(LogPosition at) { return log_->read(at); }
+std::optional<LogPlace> LoggedStore::locate_log(LogPosition at) const { return log_->locate(at); }
 LogPosition LoggedStore::log_begin() const { return log_->begin(); }
 LogPosition LoggedStore::log_end() const { return log_->end(); }
 

@@ -62,6 +62,8 @@ class LoggedStore : public Store {
   LogPosition log_end() const override;
   uint64_t log_segment_bytes() const override { return options_.log_segment_bytes; }
   void release_log(LogPosition keep_from) override;
+  void hold_log(std::optional<LogPosition> /*from*/) override {}
+  void want_checkpoint() override { request_checkpoint(); }
   bool wants_checkpoint() const override;
   bool begin_checkpoint(std::vector<Batch::Change>&& meta,
                         std::vector<DeferredMeta>&& deferred = {}) override;
@@ -95,6 +97,7 @@ class LoggedStore : public Store {
   bool is_worth_a_sync() const;
   // Makes a checkpoint due, and returns how many checkpoints this process will have written with that one.
   uint64_t request_checkpoint() { return requested_checkpoint_ = checkpoints_ + (frozen_ ? 2 : 1); }
+  std::optional<LogPlace> locate_log(LogPosition at) const;
   // Returns whether rows were erased since the last call.
   bool take_erasures() { return std::exchange(has_erased_, false); }
 

@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -40,6 +41,14 @@ struct LogPosition {
 struct LogRange {
   LogPosition begin, end;  // begin <= position < end
   constexpr bool contains(LogPosition at) const { return begin <= at && at < end; }
+};
+
+// Where a log record lies on the disk. Another thread can read it there, unless its segment has been dropped.
+struct LogPlace {
+  std::string path;
+  uint64_t offset = 0;
+  LogPosition position;
+  uint64_t incarnation = 0;  // of the process that has written the segment
 };
 
 // More than a frame between nodes: what came in one is logged in one record.
@@ -91,11 +100,11 @@ struct Steps {
   Bytes stopped_at;  // the key at which the walk stopped for want of steps; empty: it did not
 };
 
-// One step of a background scan reads the rows from `from` on, until it reaches either limit.
+// One step of a scan reads the entries of `ranges` in order, until it reaches either limit.
 struct ScanStep {
-  Bytes from;
+  std::vector<Batch::Range> ranges;
   size_t rows = 0, bytes = 0;
-  friend bool operator==(const ScanStep&, const ScanStep&) = default;
+  bool is_meta = false;  // The ranges are those of meta entries.
 };
 
 // A store may keep a short *summary* beside a large row, and can read it without the row's own pages. This
@@ -142,6 +151,7 @@ struct Pressure {
 
 struct Usage {
   uint64_t log_bytes = 0;       // of kept segments
+  uint64_t log_bytes_max = 0;   // what the log may take now, apart from holds
   uint64_t memtable_bytes = 0;  // of all rows that are not in LMDB's tree yet
   uint64_t map_bytes = 0;       // used in LMDB
   uint64_t records = 0, syncs = 0,
@@ -185,8 +195,11 @@ class Store {
   // Returns true if reading the key's rows might block on the disk, and a thread has begun to fetch them. The
   // caller should then ask again after Events::prefetched. Reading earlier is slow, but correct.
   virtual bool prefetch(BytesView /*key_head*/, Detail) const { return false; }
-  // Lets a thread bring the step's rows into memory. Returns true until the thread has done so.
+  // Works like prefetch(), for a step of a scan. Many scans may ask at once, and each repeats its own step.
+  // A caller may ask for its next step early, and ignore the result.
   virtual bool read_ahead(ScanStep&& /*step*/) const { return false; }
+  // Works like read_ahead(), for the log records at these positions.
+  virtual bool read_log_ahead(std::span<const LogPosition> /*records*/) const { return false; }
   virtual Found get(BytesView row_key, Bytes& value) = 0;
   // Rows with from <= key < to, in order, one state throughout; the visitor must not change the store. False
   // when a damaged row was met (it is skipped and the walk goes on). `steps`: nullptr for as many as it
@@ -229,11 +242,16 @@ class Store {
       const = 0;  // of the usual segment, which is kept or dropped as a whole
   // Segments whose records are all below `keep_from` may go once checkpointed.
   virtual void release_log(LogPosition keep_from) = 0;
+  // A sync needs the log from this position on. That part outlasts the log's size limit, but not a lack of
+  // disk space. Each call replaces the previous one. Until the first call, the whole log is held.
+  virtual void hold_log(std::optional<LogPosition> from) = 0;
 
   // True when the active memtable is full enough that a checkpoint should begin. begin_checkpoint freezes it
   // together with `meta`, the state that must be read back with exactly these rows (clocks, trees). False
   // when one is still running. Reads see the `deferred` entries only once the checkpoint is written.
   virtual bool wants_checkpoint() const = 0;
+  // Makes a checkpoint due, although little or nothing was written.
+  virtual void want_checkpoint() = 0;
   virtual bool begin_checkpoint(std::vector<Batch::Change>&& meta,
                                 std::vector<DeferredMeta>&& deferred = {}) = 0;
   // Below plenty, both memtables or the disk are full: callers refuse what is not taken, and go on reading. A

@@ -155,6 +155,16 @@ Result<Bytes> LogWriter::read(LogPosition at) const {
   return bytes;
 }
 
+std::optional<LogPlace> LogWriter::locate(LogPosition at) const {
+  const std::lock_guard lock(mutex_);
+  const auto found =
+      std::ranges::upper_bound(kept_, at.value, {}, [](const auto& segment) { return segment->end; });
+  if (found == kept_.end() || at.value < (*found)->header.begin) return std::nullopt;
+  const Segment& segment = **found;
+  return LogPlace{segment.segment.file->path(), kSegmentHeaderBytes + (at.value - segment.header.begin), at,
+                  segment.header.incarnation};
+}
+
 void LogWriter::drop_below(LogPosition position) { drop_to_size(0, position); }
 
 void LogWriter::drop_to_size(uint64_t bytes, LogPosition limit) {

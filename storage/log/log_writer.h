@@ -66,6 +66,8 @@ class LogWriter final : public Worker {
   LogPosition end() const { return {end_}; }
   LogPosition begin() const;
   Result<Bytes> read(LogPosition at) const;
+  // Returns nothing if the record is not in a file.
+  std::optional<LogPlace> locate(LogPosition at) const;
   // Gives segments that end at or below `position` back to the pool; the newest stays.
   void drop_below(LogPosition position);
   // Drops the oldest segments until at most `bytes` are kept, but no segment that ends above `limit`.

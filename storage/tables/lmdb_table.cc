@@ -320,7 +320,7 @@ void LmdbTable::touch(const ScanStep& step) {
   const auto sides = impl_->runs->side_filters();
   for (SideSet left = sides ? sides->used : 0; left != 0;)
     touch_rows(impl_->env, impl_->tables.sides[take_side(left)],
-               ScanStep{step.from, step.rows / kSideShare, step.bytes / kSideShare});
+               ScanStep{step.ranges, step.rows / kSideShare, step.bytes / kSideShare});
 }
 
 size_t LmdbTable::side_trees() const {

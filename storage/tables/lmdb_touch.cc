@@ -44,7 +44,7 @@ void touch_from(MDB_cursor* at, BytesView key_head, Detail detail) {
 
 // A walk also reads the row at which it stops, and verifies that row's neighbour.
 void touch_from(MDB_cursor* at, const ScanStep& step) {
-  MDB_val key = to_val(step.from), data;
+  MDB_val key = to_val(step.ranges.front().from), data;
   size_t rows = 0, bytes = 0;
   int rows_beyond = 0;
   for (int rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE); rc == 0;

@@ -25,7 +25,7 @@ class ReadAhead final : private Worker {
   // Implements Store::read_ahead().
   bool read(ScanStep&& step) {
     if (is_reading_) return true;
-    if (step == step_) return false;
+    if (!step_.ranges.empty() && step.ranges.front().from == step_.ranges.front().from) return false;
     step_ = std::move(step);
     is_reading_ = true;
     thread_.wake();

@@ -57,6 +57,8 @@ class ObservedStore final : public storage::Store {
   storage::LogPosition log_end() const override { return inner_->log_end(); }
   uint64_t log_segment_bytes() const override { return inner_->log_segment_bytes(); }
   void release_log(storage::LogPosition keep_from) override { inner_->release_log(keep_from); }
+  void hold_log(std::optional<storage::LogPosition> from) override { inner_->hold_log(from); }
+  void want_checkpoint() override { inner_->want_checkpoint(); }
   bool wants_checkpoint() const override { return inner_->wants_checkpoint(); }
   storage::Room room() const override { return inner_->room(); }
   bool throttles() const override { return inner_->throttles(); }

@@ -30,8 +30,9 @@ std::vector<NodeNumber> others(const NodeState& node, PartitionId partition) {
 // The scrub reads rows that nobody else uses, so they are often not in memory. Returns true while it has to
 // wait.
 bool read_next_step_ahead(const storage::Store& store, const Partition& partition) {
-  return store.read_ahead(
-      {partition.data().digests().next_to_check(), Scrub::kRowsAStep, Scrub::kBytesAStep});
+  return store.read_ahead({{{partition.data().digests().next_to_check(), crdt::partition_end(partition.id)}},
+                           Scrub::kRowsAStep,
+                           Scrub::kBytesAStep});
 }
 
 // The end of a partition can cut a step short, and the pause shrinks with the step.
