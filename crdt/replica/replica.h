@@ -293,11 +293,23 @@ class Replica {
     Bytes units;
     Bytes next;                            // the cursor of the next chunk, or empty in the last chunk
     std::vector<uint32_t> differing = {};  // leaves whose rows did not match their digest
+    size_t bytes_read = 0;
   };
   // Returns about `bytes_max` bytes of the rows after `cursor`, which is empty for the first chunk. The chunk
   // also implies that the sender has no other rows in the chunk's range.
   Chunk scan(uint64_t number, BytesView cursor, size_t bytes_max);
   void end_scan(uint64_t number);
+  // Verifies the rows of the cursor's leaf that precede the cursor, for a scan that begins inside that leaf.
+  // Reads about `bytes_max` bytes, and returns the position that it has reached, which finally is the cursor.
+  Bytes verify_before(uint64_t number, BytesView cursor, size_t bytes_max);
+  // Returns the first few ranges of row keys that a sync reads for the places in (cursor, next].
+  std::vector<std::pair<Bytes, Bytes>> ranges_to_sync(const Leaves& equal, BytesView cursor,
+                                                      BytesView next) const;
+  // Returns whether rows show updates that the version vector lacks.
+  bool has_rows_ahead() const { return pull_ || ahead_.any(clock_); }
+  // Returns the dots that rows have seen, but the version vector lacks, or nothing if there are many such
+  // rows.
+  std::optional<DotSet> awaited_dots() const;
 
   // -- The receiver's side of a sync, called a *pull*, with one sender at a time. The sender's version vector
   // applies to each range that has arrived, and is merged into the replica's own at the end.

@@ -301,11 +301,13 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
   }
   bool all = true;
   Bytes last;
+  size_t bytes_read = 0;
   const auto add_or_stop = [&](BytesView key, BytesView bytes) {
     const std::optional<RowKeyParts> row = parse_row_key(key);
     ensure(row.has_value(), "the store holds row keys");
     if (!add(*row, bytes)) return all = false;
     last = key;
+    bytes_read += key.size() + bytes.size();
     const uint32_t leaf = placement_.leaf_of(row->place.hash);
     const std::optional<Digest> digest = digest_of_row(key, row->name.tag, bytes);
     check.show(leaf, chunk.lacks_name() ? digest_without_name(key, digest) : digest, digests_.leaves());
@@ -332,12 +334,59 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
   const auto hash_at = [](BytesView place) { return read_big_endian(place.substr(2, sizeof(uint64_t))); };
   const PartitionFences fences =
       fences_.between(has_key_prefix(cursor) ? hash_at(cursor) : 0, all ? UINT64_MAX : hash_at(next));
-  return {encode_units(clock_, chunk.keys(), fences), std::move(next), check.take_differing()};
+  return {encode_units(clock_, chunk.keys(), fences), std::move(next), check.take_differing(), bytes_read};
 }
 
 void Replica::end_scan(uint64_t number) {
   scans_.end(number);
   strip_rows(waiting_.take(retained(), kStrippedAtOnceMax));
+}
+
+Bytes Replica::verify_before(uint64_t number, BytesView cursor, size_t bytes_max) {
+  LeafCheck& check = scans_.check_of(number);
+  const uint32_t leaf = digests_.leaf_at(cursor);
+  if (check.at().empty()) {
+    check.leave_out(leaf);
+    check.reach(digests_.begin_of(leaf));
+  }
+  size_t bytes_read = 0;
+  Bytes reached(cursor);
+  const auto show = [&](BytesView key, BytesView bytes) {
+    const std::optional<RowKeyParts> row = parse_row_key(key);
+    ensure(row.has_value(), "the store holds row keys");
+    const std::optional<Digest> digest = digest_of_row(key, row->name.tag, bytes);
+    const bool lacks_name = is_of_long_key(key) && !find_key(rows_, row->prefix);
+    check.show(leaf, lacks_name ? digest_without_name(key, digest) : digest, digests_.leaves());
+    bytes_read += key.size() + bytes.size();
+    if (bytes_read >= bytes_max) reached = key;
+    return bytes_read < bytes_max;
+  };
+  if (check.at() < cursor) rows_.walk(behind(check.at()), behind(cursor), std::cref(show));
+  check.reach(Bytes(reached));
+  return reached;
+}
+
+std::vector<std::pair<Bytes, Bytes>> Replica::ranges_to_sync(const Leaves& equal, BytesView cursor,
+                                                             BytesView next) const {
+  constexpr size_t kRangesMax = 32;
+  const Bytes from = cursor.empty() ? partition_begin(partition_) : behind(cursor);
+  std::vector<std::pair<Bytes, Bytes>> out;
+  for (Span& span :
+       spans_to_sync(digests_, from, next.empty() ? partition_end(partition_) : behind(next), equal))
+    if (out.size() < kRangesMax) out.emplace_back(std::move(span.from), std::move(span.to));
+  return out;
+}
+
+std::optional<DotSet> Replica::awaited_dots() const {
+  constexpr size_t kReadRowsMax = 256;
+  if (waiting_.rows().size() > kReadRowsMax) return std::nullopt;
+  DotSet out;
+  Bytes bytes;
+  for (const auto& [key, dot] : waiting_.rows()) {
+    if (!rows_.get(key, bytes)) return std::nullopt;
+    out.join(decode_stored(name_in(key), bytes).context);
+  }
+  return minus(std::move(out), clock_);
 }
 
 // -- The receiver

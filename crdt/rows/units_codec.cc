@@ -105,6 +105,13 @@ Bytes encode_units(const DotSet& clock, const std::vector<EncodedKey>& keys, con
   return out;
 }
 
+DotSet clock_of_units(BytesView bytes) {
+  Reader reader(bytes);
+  reader.array();
+  reader.uint();
+  return read_dot_set(reader);
+}
+
 Result<Units> decode_units(BytesView bytes) {
   Reader reader(bytes);
   const size_t fields = reader.array();

@@ -49,5 +49,7 @@ Bytes encode_units(const DotSet& clock, const std::vector<EncodedKey>& keys,
                    const PartitionFences& fences = {});
 // Validates every row. Errc::corrupt, Errc::version, Errc::too_large.
 Result<Units> decode_units(BytesView bytes);
+// Returns Units::clock without decoding the rows. The result means nothing if the bytes are no units.
+DotSet clock_of_units(BytesView bytes);
 
 }  // namespace atolldb::crdt

@@ -49,6 +49,7 @@ class Scans {
     scan.before.push_back(scan.check);
     return scan;
   }
+  LeafCheck& check_of(uint64_t number) { return running_.at(number).check; }
   void end(uint64_t number) { running_.erase(number); }
   void end_all() { running_.clear(); }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "region/core/clocks/clock_probes.h"
+#include "region/core/repair/log_retention.h"
 #include "region/core/replica/request_ids.h"
 #include "region/request/arguments.h"
 #include "region/request/dispatch.h"
@@ -304,6 +305,7 @@ void Node::handle_storage(Now now) {
   }
   had_room_ = room;
   if (events.prefetched || events.unthrottled) router_.retry_parked();
+  if (events.prefetched) exchanges_.continue_reading();
   partitions_.missed().ask_where_there_is_room();
   if (events.durable <= state_.journal.durable) return;
   state_.journal.durable = events.durable;
@@ -445,20 +447,16 @@ void Node::tick_second() {
     if (!batch.empty()) state_.journal.commit_from_reserve(std::move(batch));
     if (!state_.store.has_room()) partitions_.missed().ask_for_removes();
   }
-  storage::LogPosition keep_from = state_.store.log_end();
   for (auto& [id, partition] : partitions()) {
     if (partition->backlog.note_ages()) partition->note_changed();
-    partition->backlog.drop_before(state_.store.log_begin());
-    if (!partition->backlog.empty())
-      keep_from = std::min(keep_from, partition->backlog.at(partition->backlog.begin()).at);
-    if (const auto oldest = partition->entered_deltas.oldest()) keep_from = std::min(keep_from, *oldest);
     if (peek_coordinator(id) == nullptr && partition->is_member()) {
       coordinators_.report_vacant(*partition);
       partitions_.acceptor(id).look_for_uncommitted();
     }
     partitions_.wake(*partition);
   }
-  state_.journal.store.release_log(keep_from);
+  state_.work.sync_holds.expire(state_);
+  retain_log(state_, state_.journal.store, partitions(), exchanges_);
   moves_.look(seconds_);
   steward_.tick();
   folding_.tick_second();

@@ -8,6 +8,7 @@
 #include "crdt/encoding/digest.h"
 #include "region/core/formats/forms.h"
 #include "region/io/config/kept_users.h"
+#include "region/io/config/memory_limits.h"
 #include "region/io/daemon_state.h"
 #include "region/io/os/clock.h"
 #include "region/io/os/large_pages.h"
@@ -106,6 +107,8 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
   config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
   config.host.release_memory = release_freed_pages;
+  // The indexes of the backlogs may take a thirty-second of the memory, at up to eight bytes for each entry.
+  config.host.backlog_entries_max = usable_memory_bytes() / 32 / 8;
   config.host.idle_time = [&idle = daemon.idle_time] { return idle; };
   slow::Limits slow_limits = daemon.settings.slow_log;
   // A healthy write from another site takes two round trips.

@@ -241,6 +241,29 @@ json long_syncs_of(region::Node& node) {
   return out;
 }
 
+json repair_json(region::Node& node) {
+  const region::SyncProgress& meter = node.exchanges().meter();
+  const region::SyncProgress::Report report = node.exchanges().report();
+  json restarts = json::array();
+  for (const region::SyncProgress::Restart& restart : meter.latest_restarts())
+    restarts.push_back({{"ago_ms", (node.state().now.monotonic - restart.at).as_millis()},
+                        {"partition", raw(restart.partition)},
+                        {"from", node.state().name_of(restart.from)},
+                        {"why", restart.why},
+                        {"log_bytes_needed", restart.log_bytes_needed}});
+  return {{"partitions", report.partitions},
+          {"bytes_done", report.bytes_done},
+          {"bytes_left", report.bytes_left},
+          {"bytes_unmerged", report.bytes_unmerged},
+          {"bytes_per_second", report.bytes_per_second},
+          {"age_ms", report.age.as_millis()},
+          {"stalled_ms", report.stalled_for.as_millis()},
+          {"obstacle", report.obstacle},
+          {"resumes", meter.resumes()},
+          {"restarts", meter.restarts()},
+          {"latest_restarts", restarts}};
+}
+
 json conflicts_of(const region::NodeState& state) {
   json out = json::array();
   for (const auto& [kind, count] : state.work.counted.conflicts.all()) {
@@ -480,6 +503,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"leaves_missing", state.held.missing.size()},
       {"largest_partitions", largest_partitions_of(state)},
       {"long_syncs", long_syncs_of(node)},
+      {"repair", repair_json(node)},
       {"leaves_mended", state.work.counted.leaves_mended},
       {"partitions_differing", state.held.differing.size()},
       {"differing", partitions_by_node(state, state.held.differing)},
@@ -489,7 +513,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"in_work", node.in_work()},
       {"outbox_entries", outbox_entries},
       {"outbox_bytes", outbox_bytes},
-      {"outbox_bytes_max", state.topology.outbox_bytes_max},
+      {"outbox_bytes_max", usage.log_bytes_max},
       {"log_bytes", usage.log_bytes},
       {"memtable_bytes", usage.memtable_bytes},
       {"map_bytes", usage.map_bytes},

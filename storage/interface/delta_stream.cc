@@ -8,6 +8,18 @@ void DeltaStream::start_at(const Outbox& outbox) {
   sent_ = std::max(sent_, first_unacked_);
 }
 
+// A new stream begins at the oldest entry, although its destination may lack only the newest of millions.
+void DeltaStream::skip_spans(const Outbox& outbox) {
+  if (first_unacked_ != next_) return;
+  const auto is_needed = [this](const crdt::DotSet::Entry& of_actor) {
+    return !concerns_ || concerns_({of_actor.actor, of_actor.last()});
+  };
+  first_unacked_ = next_ = outbox.skip_spans(next_, [&](const crdt::DotSet& span) {
+    const crdt::DotSet unacked = crdt::minus(span, acked_);
+    return std::ranges::none_of(unacked.entries(), is_needed);
+  });
+}
+
 DeltaStream::Amount DeltaStream::spare_window(const Outbox& outbox, uint64_t first) {
   start_at(outbox);
   const Amount used = in_flight(outbox);

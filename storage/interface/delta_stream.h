@@ -50,7 +50,9 @@ class DeltaStream {
   void take(Instant now, const Outbox& outbox, size_t bytes_max, MayLeave&& may_leave,
             std::vector<uint64_t>& out) {
     start_at(outbox);
+    if (next_ + kWindowEntries < outbox.end()) skip_spans(outbox);
     size_t bytes = 0;
+    uint64_t in_memory_until = 0;
     Amount in_flight = this->in_flight(outbox);
     if (!room(in_flight) && std::exchange(has_news_, false)) in_flight = count_in_flight(outbox);
     for (; next_ < outbox.end() && bytes < bytes_max && room(in_flight); ++next_) {
@@ -67,6 +69,10 @@ class DeltaStream {
         continue;
       }
       if (!may_leave(entry)) break;
+      if (next_ >= in_memory_until && next_ + 1 < outbox.end()) {
+        if (outbox.awaits_disk(next_)) break;
+        in_memory_until = (next_ / Outbox::kReadAheadEntries + 1) * Outbox::kReadAheadEntries;
+      }
       if (out.empty() && sent_ <= first_unacked_) progress_ = now;  // nothing was under way
       out.push_back(next_);
       bytes += entry.bytes;
@@ -109,7 +115,12 @@ class DeltaStream {
     passed_ = {};
     window_bytes_ = kWindowBytesLeast;
   }
-  // The same because it was away.
+  // Goes on at this entry. Earlier entries are not sent until the stream is moved back to them.
+  void move_to(uint64_t sequence) {
+    first_unacked_ = sequence;
+    go_back();
+  }
+  // Works like go_back(), because the destination was away.
   void begin_again() {
     go_back();
     patience_factor_ = 1;
@@ -130,6 +141,7 @@ class DeltaStream {
   // Between those that are in flight lies one that is confirmed.
   void pass(const Outbox::Entry& entry);
   void start_at(const Outbox& outbox);
+  void skip_spans(const Outbox& outbox);
   void advance(const Outbox& outbox);
   // A delta that was logged again leaves at its last place, behind the updates that it has to follow.
   bool needs_nothing(const Outbox& outbox, const Outbox::Entry& entry) const {

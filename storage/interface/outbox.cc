@@ -21,7 +21,13 @@ void Outbox::pack() {
   if (blocks_.empty()) blocks_first_ = recent_first_;
   Block block{recent_.front().at, recent_.front().before, {}};
   EntryPacker packer(block.packed);
-  for (uint64_t i = 0; i < kBlockEntries; ++i) packer.add(recent_[i]);
+  if (spans_.empty() || spans_.back().end - spans_.back().first == kSpanEntries)
+    spans_.push_back({recent_first_, recent_first_, {}});
+  for (uint64_t i = 0; i < kBlockEntries; ++i) {
+    packer.add(recent_[i]);
+    spans_.back().dots.insert(recent_[i].dot);
+  }
+  spans_.back().end += kBlockEntries;
   block.packed.shrink_to_fit();
   blocks_.push_back(std::move(block));
   recent_.erase(recent_.begin(), recent_.begin() + kBlockEntries);
@@ -57,6 +63,17 @@ uint64_t Outbox::first_from(LogPosition position) const {
   return sequence;
 }
 
+uint64_t Outbox::first_outside(const crdt::DotSet& dots) const {
+  uint64_t found = end();
+  visit_needed(
+      begin(), [&](const crdt::DotSet& span) { return dots.covers(span); },
+      [&](const Entry& entry, uint64_t sequence) {
+        if (!dots.contains(entry.dot)) found = sequence;
+        return found == end();
+      });
+  return found;
+}
+
 uint64_t Outbox::bytes_between(uint64_t first, uint64_t last) const {
   const auto offset = [this](uint64_t sequence) { return sequence == end() ? total_ : at(sequence).before; };
   return first < last ? offset(last) - offset(first) : 0;
@@ -76,6 +93,7 @@ void Outbox::pop() {
   }
   if (first_ - blocks_first_ < kBlockEntries) return;
   blocks_.pop_front();
+  if (spans_.front().end == first_) spans_.pop_front();
   blocks_first_ = first_;
   if (blocks_.empty()) unpacked_ = {};
 }

@@ -13,6 +13,7 @@
 // Mostly they go soon. While a replica or region is away they stay, millions of them, and nobody asks for
 // them but in order: so all but the newest lie packed (packed_entries.h), in blocks of a fixed number.
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <deque>
@@ -28,6 +29,12 @@ namespace atolldb::storage {
 class Outbox {
  public:
   using Entry = OutboxEntry;
+  static constexpr uint64_t kReadAheadEntries = 128;  // awaits_disk() speaks for groups of this size.
+
+  Outbox() = default;
+  virtual ~Outbox() = default;
+  Outbox(const Outbox&) = default;
+  Outbox& operator=(const Outbox&) = default;
 
   void add(Entry entry);
   // Returns where add() will probably write, so that the caller can prefetch that memory.
@@ -40,6 +47,26 @@ class Outbox {
   }
   // The first entry whose record stands at `at` or behind it; end(): none.
   uint64_t first_from(LogPosition at) const;
+  // Returns the first sequence number from `from` on that is not within an unneeded *span*. A span stands for
+  // thousands of packed entries, and `is_unneeded` gets their dots.
+  template <typename IsUnneeded>
+  uint64_t skip_spans(uint64_t from, const IsUnneeded& is_unneeded) const {
+    for (auto span = std::ranges::upper_bound(spans_, from, {}, &Span::end);
+         span != spans_.end() && is_unneeded(span->dots); ++span)
+      from = span->end;
+    return from;
+  }
+  // Calls `visit` with each entry and its sequence number, apart from unneeded spans, until it returns false.
+  template <typename IsUnneeded, typename Visit>
+  void visit_needed(uint64_t from, const IsUnneeded& is_unneeded, const Visit& visit) const {
+    for (uint64_t sequence = from; (sequence = skip_spans(sequence, is_unneeded)) < end();)
+      for (const uint64_t stop = std::min(end(), sequence + kBlockEntries); sequence < stop; ++sequence)
+        if (!visit(at(sequence), sequence)) return;
+  }
+  // Returns the first entry whose dot is not in `dots`, or end().
+  uint64_t first_outside(const crdt::DotSet& dots) const;
+  // Returns true while the log records of this entry's group are being fetched from the disk.
+  virtual bool awaits_disk(uint64_t /*sequence*/) const { return false; }
   // Where its newest record stands.
   LogPosition newest(const Dot& dot, LogPosition at) const {
     const auto found = again_.empty() ? again_.end() : again_.find(dot);
@@ -66,7 +93,11 @@ class Outbox {
   void clear();
 
  private:
-  static constexpr uint64_t kBlockEntries = 128;
+  static constexpr uint64_t kBlockEntries = 128, kSpanEntries = 32 * kBlockEntries;
+  struct Span {
+    uint64_t first = 0, end = 0;
+    crdt::DotSet dots;
+  };
   struct Block {
     LogPosition at;       // of its first entry
     uint64_t before = 0;  // of its first entry
@@ -84,6 +115,7 @@ class Outbox {
 
   uint64_t first_ = 1;
   std::deque<Block> blocks_;
+  std::deque<Span> spans_;     // The spans cover exactly the blocks, and may begin before them.
   uint64_t blocks_first_ = 1;  // first_, or as many before it as have gone from the first block
   std::deque<Entry> recent_;   // behind the blocks
   uint64_t recent_first_ = 1;

@@ -62,6 +62,7 @@ class PeerEcho final : public region::MessageHandler {
   void on(const region::AskFetch& m) override { add(m); }
   void on(const region::FetchState& m) override { add(m); }
   void on(const region::PullGone& m) override { add(m); }
+  void on(const region::SyncNeeds& m) override { add(m); }
   void on(const region::Forward& m) override { add(m); }
   void on(const region::ForwardReply& m) override { add(m); }
   void on(const region::AskReadPoints& m) override { add(m); }

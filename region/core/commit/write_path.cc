@@ -422,6 +422,7 @@ PendingAnswer WritePath::answer_to(const Request& request, const ReplyTo& to, In
   PendingAnswer answer = answers_.make(request, to, deadline, std::move(response));
   answer.write = true;
   if (write_quorum(request) > term_.quorum.members().w()) answer.copies = write_quorum(request);
+  if (answer.copies > 0) term_.note_need_of_all();
   return answer;
 }
 

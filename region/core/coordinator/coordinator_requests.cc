@@ -54,6 +54,7 @@ struct Coordinator::Handlers {
 // have acknowledged them. It is confirmed like any read, because a later coordinator may have (rule 57).
 void Coordinator::Handlers::read_frontier() const {
   self.replicator_.lane().release();
+  self.term_.note_need_of_all();
   const Term& term = self.term_;
   term.work.effects.for_streams().awaited = true;
   crdt::DotSet dots = term.partition.data().clock();

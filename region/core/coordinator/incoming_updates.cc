@@ -146,6 +146,7 @@ std::optional<HandedOff> IncomingUpdates::take_hints(const Handoff& m) {
   out.done.intersect(canary("hint_dropped_early") ? partition.data().clock() : partition.commits.committed());
   // A region that is being removed skips the wait for extra copies, which a dead replica would make endless.
   if (m.copies <= term_.quorum.members().w() || !term_.node.region_serves()) return out;
+  term_.note_need_of_all();
   crdt::DotSet copied;
   out.done.each([&](const Dot& dot) {
     if (term_.quorum.has_copies(dot, m.copies)) copied.insert(dot);

@@ -68,6 +68,7 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(16, forward_reply, ForwardReply)  \
   X(17, refuse, Refuse)               \
   X(18, pull_gone, PullGone)          \
+  X(153, sync_needs, SyncNeeds)       \
   X(19, relay, Relay)                 \
   X(162, hint, Hint)                  \
   X(163, hint_kept, HintKept)         \

@@ -44,7 +44,8 @@ namespace atolldb::region {
   X(20, ClockRecord)           \
   X(21, StampsRecord)          \
   X(22, CoveredRecord)         \
-  X(23, GapsRecord)
+  X(23, GapsRecord)            \
+  X(24, PullSourceRecord)
 
 struct StartRecord {  // A process began. This is the first record of that process.
   uint32_t start = 0, random = 0;
@@ -151,6 +152,14 @@ struct PullChunkRecord {
     io.behind(!journalled.empty(), journalled);
   }
 };
+// The following chunks come from this node, and the sync can be resumed (rule 115). Stored chunks behind the
+// sync's ResumePoint are discarded.
+struct PullSourceRecord {
+  PartitionId partition{};
+  NodeNumber from{};
+  crdt::DotSet awaited;
+  void fields(auto& io) { io(partition, from, awaited); }
+};
 struct PullAbandonRecord {
   PartitionId partition{};
   void fields(auto& io) { io(partition); }
@@ -218,7 +227,7 @@ using Record =
     std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord, StandingRecord,
                  PullBeginRecord, PullChunkRecord, PullAbandonRecord, PullAppliedRecord, RegainedRecord,
                  ResetRecord, VerdictRecord, StampRecord, DifferenceBeginRecord, HintRecord, WeakRecord,
-                 EventFlagsRecord, ClockRecord, StampsRecord, CoveredRecord, GapsRecord>;
+                 EventFlagsRecord, ClockRecord, StampsRecord, CoveredRecord, GapsRecord, PullSourceRecord>;
 
 template <typename R>
 Bytes to_bytes(const R& record) {

@@ -48,6 +48,20 @@ struct SendAgain {  // The sender dropped some updates of this epoch, and can ac
   Epoch epoch;
   void fields(auto& io) { io(partition, epoch); }
 };
+enum class PullKind : uint8_t {
+  ordinary = 0,
+  refresh = 1,  // The puller wants the sync only if the sender's backlog has all that it lacks (rule 114).
+  resume = 2,   // The puller has stored the chunks of an earlier scan up to the cursor (rule 115).
+};
+// Describes the stored chunks of the sync that a pull resumes.
+struct StoredSync {
+  crdt::DotSet clock;             // the version vector from before the first scan
+  Bytes equal;                    // the Merkle leaves that the sync leaves out
+  crdt::DotSet awaited, reached;  // See ResumePoint.
+  crdt::DotSet known;             // The puller needs no deltas of these updates.
+  uint32_t unanswered = 0;        // The puller has asked this often in vain.
+  void fields(auto& io) { io(clock, equal, awaited, reached, known, unanswered); }
+};
 struct Pull {
   PartitionId partition{};
   uint64_t id = 0;          // chosen by the node that pulls
@@ -61,10 +75,14 @@ struct Pull {
   uint32_t credit = 0;
   uint64_t taken = 0;        // This is the serial number of the last chunk that the receiver has stored.
   bool is_repeated = false;  // The receiver has waited in vain for the chunk at `cursor`.
+  PullKind kind = PullKind::ordinary;
+  StoredSync stored = {};
   void fields(auto& io) {
     io(partition, id, scan, lost_start, cursor);
-    io.behind(!sums.empty() || credit > 0, sums, had);
-    io.behind(credit > 0, credit, taken, is_repeated);
+    const bool with_kind = kind != PullKind::ordinary, with_credit = with_kind || credit > 0;
+    io.behind(with_credit || !sums.empty(), sums, had);
+    io.behind(with_credit, credit, taken, is_repeated);
+    io.behind(with_kind, kind, stored);
   }
 };
 struct Chunk {
@@ -90,10 +108,14 @@ struct Chunk {
   uint64_t serial = 0;  // A streamed sync numbers its chunks from 1, in the order in which they are read.
   // For a recovering node of another region, `clock` covers this watermark of that region (rule 18).
   crdt::Hlc covered = {};
+  uint64_t bytes_left = 0;  // This estimates the size of all later chunks.
+  bool is_resumable = false;
+  crdt::DotSet awaited = {};  // See ResumePoint.
   void fields(auto& io) {
     io(partition, id, scan, clock, cursor, units, next, last, vote, promised, committed, lost_epoch,
        ids_forgotten_ms, request_ids, entries);
-    const bool with_serial = serial > 0 || covered != crdt::Hlc{};
+    const bool with_size = bytes_left > 0 || is_resumable, with_covered = with_size || covered != crdt::Hlc{};
+    const bool with_serial = serial > 0 || with_covered;
     const bool with_equal = with_serial || !equal.empty(),
                with_journalled = with_equal || !journalled.empty(),
                with_stamp = with_journalled || stamp != crdt::Hlc{};
@@ -102,7 +124,8 @@ struct Chunk {
     io.behind(with_journalled, journalled);
     io.behind(with_equal, equal);
     io.behind(with_serial, serial);
-    io.behind(covered != crdt::Hlc{}, covered);
+    io.behind(with_covered, covered);
+    io.behind(with_size, bytes_left, is_resumable, awaited);
   }
 };
 // Carries bytes of an encoded Chunk to another region (rule 94). An empty part only asks for a ChunkAck.
@@ -142,10 +165,28 @@ struct FetchState {
     io.behind(covered != crdt::Hlc{}, covered);
   }
 };
-struct PullGone {  // The sender does not know the scan, or no longer does, so the puller must begin again.
+// The sender does not know the scan, or no longer does, so the puller must ask for another scan.
+struct PullGone {
+  enum class Why : uint8_t {
+    unsaid = 0,       // The puller may try to resume the sync.
+    log_lost = 1,     // The sender's log lacks updates that the sync needs.
+    unresumable = 2,  // The sender's rows do not fit the stored chunks.
+  };
   PartitionId partition{};
   uint64_t id = 0;
-  void fields(auto& io) { io(partition, id); }
+  Why why = Why::unsaid;
+  uint64_t log_bytes_needed =
+      0;  // With `log_lost`, this much log would have sufficed, or 0 if that is unknown.
+  void fields(auto& io) {
+    io(partition, id);
+    io.behind(why != Why::unsaid, why, log_bytes_needed);
+  }
+};
+// Asks the receiver to hold its log for the updates that the sender's syncs will not bring (rule 113). Each
+// partition has the version vector that the sender will have. The message replaces all earlier ones.
+struct SyncNeeds {
+  std::vector<std::pair<PartitionId, crdt::DotSet>> partitions;
+  void fields(auto& io) { io(partitions); }
 };
 struct AskLeaf {  // The sender lacks rows in this leaf of its hash tree, and asks for the receiver's rows.
   PartitionId partition{};

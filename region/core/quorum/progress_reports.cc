@@ -67,7 +67,12 @@ void ProgressReports::confirm() {
   };
   if (term_.node.has_other_regions())
     confirmed.subtract(crdt::minus(crdt::restrict_to(confirmed, ours), term_.partition.remote.have()));
-  const crdt::DotSet fresh = crdt::minus(std::move(confirmed), term_.partition.backlog.confirmed());
+  crdt::DotSet fresh = crdt::minus(std::move(confirmed), term_.partition.backlog.confirmed());
+  if (const crdt::DotSet held = term_.work.sync_holds.withheld(term_.node, term_.partition.id, fresh);
+      !held.empty()) {
+    fresh.subtract(held);
+    acknowledged_ = true;  // The next report looks again, because nothing announces the end of a hold.
+  }
   if (!fresh.empty()) term_.partition.note_confirmed(fresh);
   for (const auto& entry : fresh.entries()) note_changed(entry.actor);
   if (!term_.partition.backlog.confirmed().covers(here)) count_applied(crdt::restrict_to(here, ours));

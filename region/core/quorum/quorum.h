@@ -43,6 +43,11 @@ struct Follower {
   Instant exchange_asked{INT64_MIN / 2};  // when the node was last asked to sync the partition
   // A promise that does not count yet, because the candidate still has to fetch updates that it names.
   std::optional<Promise> open_promise;
+  // A follower has a *gap* while it lacks updates that only a sync can bring (rule 116). Its stream is then
+  // withheld, unless the follower is needed.
+  enum class Gap : uint8_t { none, withheld, streamed } gap = Gap::none;
+  bool has_skipped = false;  // The stream has to return to older updates when the gap is closed.
+  crdt::DotSet gap_dots;     // The backlog lacked these updates when the gap was found.
 };
 
 using Confirmers = SmallVector<NodeNumber, 4>;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/core/quorum/follower_gaps.h"
 #include "region/core/replica/predecessors.h"
 
 namespace atolldb::region {
@@ -119,8 +120,12 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   ensure(term_.active, "only an active coordinator sends updates");
   const Peer* peer = term_.node.peers.find(follower.node);
   if (peer == nullptr || !peer->up) return;
-  if (peer->is_catching_up()) limit_catch_up(follower, *peer);
   Backlog& backlog = term_.partition.backlog;
+  if (follower.gap != Follower::Gap::none ||
+      follower.stream.behind(backlog) > term_.node.clears.replayed_into_gap_max)
+    follow_gap(term_, follower);
+  if (follower.gap == Follower::Gap::withheld) return;
+  if (peer->is_catching_up()) limit_catch_up(follower, *peer);
   sequences_.clear();
   const bool gets_all = follower.rings != 0 || canary("learners_get_all");
   const Dot* withheld = pass_turn(follower);
@@ -181,8 +186,13 @@ void Replicator::ask_for_sync(Follower& follower) {
   const crdt::DotSet& all = term_.partition.data().clock();
   if (canary("replica_not_exchanged") || follower.stream.acked().covers(all)) return;
   follower.exchange_asked = term_.now();
-  if (!term_.partition.backlog.can_deliver(crdt::minus(all, follower.stream.acked())))
-    term_.work.out.send(follower.node, NeedExchange{term_.partition.id, term_.epoch});
+  if (term_.partition.backlog.can_deliver(crdt::minus(all, follower.stream.acked()))) return;
+  term_.work.out.send(follower.node, NeedExchange{term_.partition.id, term_.epoch});
+  // A follower that keeps up with the stream is in a gap, too, once its sync proves to be long.
+  const auto& holds = term_.work.sync_holds.all();
+  if (const auto hold = holds.find(follower.node);
+      hold != holds.end() && hold->second.clocks.contains(term_.partition.id))
+    follow_gap(term_, follower);
 }
 
 bool Replicator::nearly_has_all(NodeNumber node) const {

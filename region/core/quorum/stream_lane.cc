@@ -18,8 +18,9 @@ bool StreamLane::open(uint64_t sequence) {
   for (Follower& follower : term_.quorum.followers()) {
     if (!node.peers.up(follower.node)) continue;
     const auto spare = follower.stream.spare_window(term_.partition.backlog, sequence);
-    if (spare.entries == 0 || follower.counts == 0 || !term_.quorum.members().has(follower.node) ||
-        !node.peers.votes(follower.node) || node.peers.find(follower.node)->is_catching_up()) {
+    if (spare.entries == 0 || follower.counts == 0 || follower.gap == Follower::Gap::withheld ||
+        !term_.quorum.members().has(follower.node) || !node.peers.votes(follower.node) ||
+        node.peers.find(follower.node)->is_catching_up()) {
       has_all_followers_ = false;
       continue;
     }

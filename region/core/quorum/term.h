@@ -42,8 +42,11 @@ struct Term {
   Instant horizon_at{INT64_MIN};
   // Prepared updates have these dots. Like pending writes, they may be acknowledged, but are in no row yet.
   std::set<Dot> reserved_dots = {};
+  Instant needs_all_until{INT64_MIN};  // Until this time, no follower's stream is withheld (rule 116).
 
   Instant now() const { return node.now.monotonic; }
+  // Records that a request waits for more replicas than those without a gap.
+  void note_need_of_all() { needs_all_until = now() + Duration::seconds(10); }
   // Returns whether a corrupt row has been read. If so, the partition must not answer any request.
   bool is_damaged() const { return node.held.damaged.contains(partition.id); }
   Dot next_dot(const Actor& actor) const { return {actor, partition.last_of(actor) + 1}; }

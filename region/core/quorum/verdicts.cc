@@ -107,11 +107,15 @@ void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) const {
 }
 
 void Verdicts::begin() {
-  for (uint64_t s = partition_.backlog.begin(); s < partition_.backlog.end(); ++s) {
-    const auto& entry = partition_.backlog.at(s);
-    // The backlog of an absent region can list millions of guarded writes, which W replicas have long had.
+  // The backlog of an absent region can list millions of guarded writes, which W replicas have long had.
+  const auto is_held = [this](const crdt::DotSet& span) {
+    return quorum_.holds(span) || partition_.commits.applied_by_quorum().covers(span);
+  };
+  const Backlog& backlog = partition_.backlog;
+  backlog.visit_needed(backlog.begin(), is_held, [this](const Backlog::Entry& entry, uint64_t) {
     if (entry.conditional && !quorum_.holds(entry.dot)) open_.insert(entry.dot);
-  }
+    return true;
+  });
   for (const auto& [dot, pending] : partition_.conditional.pending()) open_.insert(dot);
   if (!partition_.conditional.pending().empty() && outcomes_enter_epochs())
     opening_key_ = partition_.conditional.pending().begin()->second.key;

@@ -61,6 +61,10 @@ void Exchanges::start_next() {
     else
       busy += is_near(running.from) || running.unanswered == 0 ? weight(partition) : 0;
   }
+  // Interrupted syncs go before new ones, because their chunks take disk space.
+  if (!paused_.empty())
+    std::stable_partition(queue_.begin(), queue_.end(),
+                          [this](const Wanted& w) { return paused_.contains(w.partition); });
   // Pulls within the region go first, as its replicas wait for them, and other syncs for those replicas.
   std::stable_partition(queue_.begin(), queue_.end(), [this](const Wanted& w) { return is_near(w.from); });
   constexpr size_t kMost = kPullsMax * kSmallPulls;
@@ -84,7 +88,12 @@ void Exchanges::start_next() {
     // A pull from another region starts with the rows, because request ids never leave their region.
     if (!is_near(at->from)) running.cursor = kRows;
     const PartitionId partition = at->partition;
+    running.began = node_.now.monotonic;
+    running.kind = at->is_refresh ? PullKind::refresh : PullKind::ordinary;
     at = queue_.erase(at);
+    plan_resumption(*wake_(partition), running);
+    // The senders have to keep the updates of third regions from the scan's first moment on.
+    if (!is_near(running.from) && node_.present.size() > 2) tell_needs();
     ask(partition, running, running.id != 0);
     busy += weight(partition);
   }
@@ -113,7 +122,7 @@ bool Exchanges::gives_way(PartitionId partition, const Running& running, bool si
 void Exchanges::ask(PartitionId partition, Running& running, bool is_repeated) {
   if (running.id == 0) {
     running.id = (work_.prng.next() >> 16 << 8) + ++next_pull_ % 256 + 1;
-    compare(*wake_(partition), running);
+    if (running.kind != PullKind::resume) compare(*wake_(partition), running);
   }
   running.asked = node_.now.monotonic;
   running.dropped = false;
@@ -121,6 +130,8 @@ void Exchanges::ask(PartitionId partition, Running& running, bool is_repeated) {
   const Bytes sums = running.scan == 0 ? crdt::to_bytes(running.compared.sums) : Bytes();
   pull.sums = sums;
   if (!sums.empty()) pull.had = running.compared.had;
+  if (running.scan == 0) pull.kind = running.kind;
+  if (pull.kind == PullKind::resume) describe_stored(*wake_(partition), running, pull);
   pull.credit = credit_for(partition, running);
   pull.taken = running.taken;
   pull.is_repeated = is_repeated && !receiver_.holds_chunks(running.from);
@@ -132,47 +143,67 @@ void Exchanges::ask(PartitionId partition, Running& running, bool is_repeated) {
 void Exchanges::compare(const Partition& partition, Running& running) const {
   running.compared = {};
   if (!node_.compatibility.allows(Feature::syncs_by_difference) || partition.data().clock().empty()) return;
-  if (running.lost && work_.counted.partitions_lost > 0) return;
+  const auto fetched = fetched_in_full_.find(partition.id);
+  if (running.lost &&
+      work_.counted.partitions_lost > (fetched == fetched_in_full_.end() ? 0 : fetched->second))
+    return;
   running.compared.had = partition.data().clock();
   running.compared.sums = partition.data().sums();
 }
 
 // Begins to store a sync. Returns false if the pull must restart, because the sender leaves out equal rows
 // although this replica did not ask for that, or has lost updates since the comparison.
-bool Exchanges::begin(Partition& partition, Running& running, const Chunk& chunk,
-                      storage::Batch& batch) const {
+bool Exchanges::begin(Partition& partition, Running& running, const Chunk& chunk, storage::Batch& batch) {
   crdt::Difference difference = std::exchange(running.compared, {});
   difference.equal = crdt::leaves_of(chunk.equal);
-  running.begun = true;
-  if (chunk.equal.empty()) {
+  if (running.kind == PullKind::resume) {
+    if (paused_.erase(partition.id) == 0) return false;
+    meter_.note_resumed();
+    node_.note(LogLevel::info, "a sync resumes partition=" + std::to_string(raw(partition.id)) +
+                                   " peer=" + node_.name_of(running.from));
+  } else if (chunk.equal.empty()) {
     batch.records.push_back(to_bytes(PullBeginRecord{partition.id, chunk.clock}));
     partition.staging.begin(chunk.clock);
-    return true;
+  } else {
+    if (difference.had.empty() || !partition.data().clock().covers(difference.had)) return false;
+    if (canary("late_by_present_clock")) difference.had = partition.data().clock();
+    batch.records.push_back(
+        to_bytes(DifferenceBeginRecord{partition.id, chunk.clock, chunk.equal, difference.had}));
+    partition.staging.begin(chunk.clock, std::move(difference));
   }
-  if (difference.had.empty() || !partition.data().clock().covers(difference.had)) return false;
-  if (canary("late_by_present_clock")) difference.had = partition.data().clock();
-  batch.records.push_back(
-      to_bytes(DifferenceBeginRecord{partition.id, chunk.clock, chunk.equal, difference.had}));
-  partition.staging.begin(chunk.clock, std::move(difference));
+  running.begun = true;
+  if (running.kind == PullKind::ordinary && !finished_.contains(partition.id))
+    meter_.note_size(chunk.units.size() + chunk.bytes_left);
+  if (running.kind != PullKind::resume &&
+      !(chunk.is_resumable && node_.compatibility.allows(Feature::resumed_syncs)))
+    return true;
+  const PullSourceRecord source{partition.id, running.from, chunk.awaited};
+  batch.records.push_back(to_bytes(source));
+  note_source(partition, source, batch);
   return true;
 }
 
 void Exchanges::abandon(PartitionId id, storage::Batch& batch) {
   std::erase_if(queue_, [&](const Wanted& w) { return w.partition == id; });
   stop(id, batch);
+  drop_paused(id, batch);
 }
 
-// Stops a running pull. A sync whose chunks have all arrived is kept, because it no longer needs its sender.
-void Exchanges::stop(PartitionId id, storage::Batch& batch) {
+// A sync whose chunks have all arrived is kept, because it no longer needs its sender.
+void Exchanges::stop(PartitionId id, storage::Batch& batch, bool may_resume) {
   const auto at = pulls_.find(id);
   if (at == pulls_.end() || applying_.contains(id)) return;
-  if (at->second.begun) drop(*wake_(id), batch);
+  Partition& partition = *wake_(id);
+  if (at->second.begun && !(may_resume && try_pause(partition))) {
+    if (may_resume) note_restart(partition, at->second.from, "interrupted");
+    drop(partition, batch);
+  }
   pulls_.erase(at);
 }
 
-void Exchanges::give_up(PartitionId id) {
+void Exchanges::give_up(PartitionId id, bool may_resume) {
   storage::Batch batch;
-  stop(id, batch);
+  stop(id, batch, may_resume);
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
 }
 
@@ -189,12 +220,16 @@ void Exchanges::abandon_all(storage::Batch& batch) {
   sender_.drop_all();
   std::vector<PartitionId> running;
   for (const auto& [partition, pull] : pulls_) running.push_back(partition);
+  for (const auto& [partition, since] : paused_) running.push_back(partition);
   for (const PartitionId partition : running) abandon(partition, batch);
+  finished_.clear();
 }
 
 void Exchanges::forget(PartitionId partition) {
   pulls_.erase(partition);
   applying_.erase(partition);
+  paused_.erase(partition);
+  finished_.erase(partition);
 }
 
 void Exchanges::on_peer_down(NodeNumber node) {
@@ -206,11 +241,12 @@ void Exchanges::on_peer_down(NodeNumber node) {
   std::vector<Wanted> broken;
   for (const auto& [partition, running] : pulls_)
     if (running.from == node && !applying_.contains(partition))
-      broken.push_back({partition, node, running.lost, 0, 0, {}, running.lacks});
+      broken.push_back(
+          {partition, node, running.lost, 0, 0, {}, running.lacks, running.kind == PullKind::refresh});
   storage::Batch batch;
   for (Wanted& wanted : broken) {
-    stop(wanted.partition, batch);
-    queue_.push_back(std::move(wanted));  // The pull restarts when the peer is back.
+    stop(wanted.partition, batch, true);
+    queue_.push_back(std::move(wanted));  // The pull goes on when the peer is back.
   }
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
   start_next();
@@ -238,6 +274,14 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     if (node_.store.has_reserve()) give_up(chunk.partition);
     return;
   }
+  if (running.kind != PullKind::resume && paused_.contains(chunk.partition)) {
+    running.dropped = !node_.store.has_reserve();
+    if (running.dropped) return;
+    note_restart(partition, from, "other_sender");
+    storage::Batch dropped;
+    drop_paused(chunk.partition, dropped);
+    journal_.commit_from_reserve(std::move(dropped));
+  }
   if (!running.lost && try_delegate(partition, from, chunk)) return;
   PullChunkRecord record{
       chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.committed,
@@ -258,7 +302,11 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   if (running.scan == 0 && chunk.serial != 0) are_partitions_small_ = !is(kRows, chunk.next);
   running.scan = chunk.scan;
   running.taken = chunk.serial;
+  running.bytes_left = chunk.bytes_left;
+  running.bytes += bytes.size();
+  ++running.chunks;
   ++progress_;
+  if (running.kind != PullKind::refresh) meter_.note_fetched(node_.now.monotonic, bytes.size());
   batch.records.push_back(bytes);
   keep_aside(partition, record, bytes, batch);
   journal_.commit_from_reserve(std::move(batch));
@@ -366,8 +414,10 @@ void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, 
   partition.request_ids.adopt(record.request_ids, batch);
   for (const auto& [id, page] : record.request_ids)
     if (id.empty()) partition.request_ids.receipts.adopt(page, partition.data().clock());
-  if (is(kRows, record.cursor) || is(kEntries, record.cursor))
+  if (is(kRows, record.cursor) || is(kEntries, record.cursor)) {
     partition.staging.add(bytes, record.last, batch);
+    advance_resume_point(partition, record, batch);
+  }
   partition.request_ids.note_forgotten(record.ids_forgotten_ms);
   // The epoch and timestamp apply before the merge ends, as a peer that pulls from here meanwhile needs them.
   if (!record.last) return;
@@ -380,8 +430,19 @@ void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
   if (at == pulls_.end() || at->second.from != from || at->second.id != gone.id) return;
   if (!node_.store.has_reserve() || applying_.contains(gone.partition) || receiver_.holds_chunks(from))
     return;
-  const bool lost = at->second.lost;
-  give_up(gone.partition);
+  const bool lost = at->second.lost, may_resume = gone.why == PullGone::Why::unsaid;
+  const PullKind kind = at->second.kind;
+  storage::Batch batch;
+  if (!may_resume && kind != PullKind::refresh)
+    note_restart(*wake_(gone.partition), from,
+                 gone.why == PullGone::Why::log_lost ? "log_lost" : "unresumable", gone.log_bytes_needed);
+  stop(gone.partition, batch, may_resume);
+  if (!may_resume || kind == PullKind::refresh) drop_paused(gone.partition, batch);
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+  if (kind == PullKind::refresh) {
+    if (!may_resume) finished_.erase(gone.partition);  // Another sync follows once this node votes.
+    return start_next();
+  }
   // The sender may no longer coordinate. Its region's coordinator offers the sync again (rule 48).
   if (node_.topology.placement.by_slots && !is_near(from) && !lost) return start_next();
   want(gone.partition, from, lost);
@@ -405,6 +466,14 @@ void Exchanges::tick() {
   adjust_pace();
   tick_streams();
   if (!pulls_.empty() || !queue_.empty()) drop_departed();
+  meter_.observe(now, is_repairing());
+  if (!node_.own.joining && now >= next_needs_) {
+    next_needs_ = now + Duration::seconds(1);
+    expire_paused();
+    refresh_finished();
+    tell_needs();
+  }
+  reading_merges_.clear();
   if (!node_.own.joining)  // The log must not change while the disk is being checked (rule 15).
     for (const PartitionId partition : std::set<PartitionId>(applying_)) apply_some(partition);
   for (auto at = pulls_.begin(); at != pulls_.end();) {
@@ -422,10 +491,11 @@ void Exchanges::tick() {
     running.unanswered += silent && !is_queued ? 1 : 0;
     if (gives_way(partition, running, silent)) {
       // A pull that has received chunks gets a new id, so that chunks in flight do not match the next pull.
-      const uint64_t id = running.begun ? 0 : running.id;
-      const Wanted again{partition,          running.from,     running.lost, id,
-                         running.unanswered, running.compared, running.lacks};
-      give_up((at++)->first);
+      const uint64_t id = running.begun || running.kind == PullKind::resume ? 0 : running.id;
+      const Wanted again{
+          partition,          running.from,     running.lost,  id,
+          running.unanswered, running.compared, running.lacks, running.kind == PullKind::refresh};
+      give_up((at++)->first, true);
       queue_.push_back(again);
       continue;
     }
@@ -442,8 +512,17 @@ void Exchanges::tick() {
     if (!node_.store.has_reserve()) break;  // Ending a scan writes rows, which needs disk space.
     at = end_scan(at);
   }
-  if (!node_.own.joining) answer_those_that_wait();
+  if (!node_.own.joining) answer_those_that_wait(std::exchange(are_scans_reading_, false));
   start_next();
+}
+
+void Exchanges::continue_reading() {
+  if (node_.own.joining) return;
+  for (const PartitionId partition : std::exchange(reading_merges_, {}))
+    if (applying_.contains(partition)) apply_some(partition);
+  if (!std::exchange(are_scans_reading_, false)) return;
+  answer_those_that_wait(true);
+  stream_to_all();
 }
 
 }  // namespace atolldb::region

@@ -14,8 +14,12 @@
 // Inside a region, the request ids come first, page by page, and then the rows. A replica that joins a
 // version vector thus knows the ids of all its updates. The rows may include updates made during the scan, so
 // the logged deltas of those updates come last. Afterwards the version vector covers every row.
-// A cursor is empty (the beginning), 'i' and the last id, 'd' and the last row position, or 'l' and two
-// numbers: the next delta, and the next chunk that the sender has itself received but not merged yet.
+// A cursor is empty (the beginning), 'i' and the last id, 'd' and the last row position, or 'l' and the
+// numbers of the next delta (exchange_cursor.h).
+//
+// If the sender's backlog has all that the receiver lacks, the sync consists of those deltas alone (rule
+// 114). An interrupted sync keeps its chunks, and a new scan adds the remaining rows and the deltas since the
+// first scan (rule 115). The sender keeps no state for that, apart from its backlog (rule 113).
 //
 // Between regions, a Pull grants a credit of several chunks, which the sender reads ahead and passes to a
 // paced link (rule 94, sync_links.h). The receiver stores chunks only in the order in which they were read.
@@ -26,7 +30,7 @@
 // The receiver stores (*stages*) the chunks on disk until the last one arrives. Rows merged earlier would be
 // ahead of the version vector, and a coordinator would read values that no other replica knows.
 //
-// Any message may be lost or duplicated. The receiver repeats its request, and restarts the sync if the
+// Any message may be lost or duplicated. The receiver repeats its request, and asks for another scan if the
 // sender no longer knows the scan.
 //
 // An uncommitted update may still be lost in its own region, but would stay in another region forever. The
@@ -37,10 +41,13 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
+#include <string>
 #include <vector>
 
 #include "region/core/repair/move_pace.h"
 #include "region/core/repair/sync_links.h"
+#include "region/core/repair/sync_progress.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 
@@ -52,6 +59,7 @@ class Exchanges {
   static constexpr size_t kSmallPulls = 8;   // This many small syncs (expects_little()) count as one pull.
   static constexpr size_t kScansMax = 1024;  // concurrent scans that one node serves
   static constexpr size_t kChunkBytes = 256u << 10;
+  static constexpr size_t kLongSyncChunks = 4;     // A sync of so many chunks holds logs, and can be resumed.
   static constexpr size_t kApplyBytes = 1u << 20;  // bytes merged in one step; other work runs between steps
   // At most this many partitions at a time have merged a large remote sync that is not committed yet.
   static constexpr size_t kUncommittedMax = 2;
@@ -107,6 +115,10 @@ class Exchanges {
   bool wanted_from_afar(PartitionId partition) const;
   // Returns a number that grows whenever this process receives or merges a part of any sync.
   uint64_t progress() const { return progress_; }
+  const SyncProgress& meter() const { return meter_; }
+  SyncProgress::Report report() const;
+  // Returns the oldest log record that a running scan has yet to send.
+  std::optional<storage::LogPosition> first_needed_record() const;
   Duration send_delay(NodeNumber to) const { return sender_.delay(to); }
   // Returns how much longer a sync of the partition may wait for followers (rule 51), or zero.
   Duration postponed_for(const Partition& partition) const;
@@ -136,13 +148,16 @@ class Exchanges {
   void on_pull_gone(NodeNumber from, const PullGone& gone);
   void on_ask(NodeNumber from, const AskSync& ask, const Partition& partition);
   void on_peer_down(NodeNumber node);
+  // Takes the steps that have waited for their rows or log records to come from the disk.
+  void continue_reading();
   void tick();
 
   // These functions replay log records during recovery.
   Status replay(Partition& partition, const PullChunkRecord& record);
   Status replay(Partition& partition, const PullAppliedRecord& record);
   Status replay(Partition& partition, const PullAbandonRecord& record);
-  // Ends the log replay. A fully received sync continues; `batch` gets the changes that drop any other sync.
+  Status replay(Partition& partition, const PullSourceRecord& record);
+  // Ends the log replay. `batch` gets the changes that drop a sync which can neither be merged nor resumed.
   void recovered(Partition& partition, storage::Batch& batch);
 
  private:
@@ -154,6 +169,7 @@ class Exchanges {
     uint32_t unanswered = 0;
     crdt::Difference compared = {};  // the version vector and Merkle leaf sums that the pull has sent
     crdt::DotSet lacks = {};
+    bool is_refresh = false;
   };
   struct Running {
     NodeNumber from{};
@@ -163,7 +179,11 @@ class Exchanges {
     bool held = false;     // The next chunk is requested when fewer large pulls are running.
     uint32_t unanswered = 0;
     uint64_t id = 0, scan = 0;
-    uint64_t taken = 0;  // This is the serial number of the last stored chunk of a streamed sync.
+    PullKind kind = PullKind::ordinary;
+    Instant began;
+    uint64_t chunks = 0, bytes = 0;  // This pull has stored these.
+    uint64_t bytes_left = 0;         // See Chunk::bytes_left.
+    uint64_t taken = 0;              // This is the serial number of the last stored chunk of a streamed sync.
     // The version vector and leaf sums that this replica had when it chose `id`, for a sync by difference. A
     // repeated request sends the same values.
     crdt::Difference compared;
@@ -183,6 +203,18 @@ class Exchanges {
     bool vote = false;
     crdt::Hlc covered;
     uint64_t entered = 0;  // the number of the first delta that was logged after the scan began
+    // The backlog's entries from `backlog_begin` up to `backlog_end` include the deltas of `lacks`. The first
+    // of those entries is logged at `backlog_at`.
+    crdt::DotSet lacks;
+    uint64_t backlog_begin = 0, backlog_end = 0;
+    storage::LogPosition backlog_at;
+    std::optional<crdt::DotSet> awaited;  // This is set if the sync can be resumed (ResumePoint).
+    // A resumed scan has verified its first leaf up to this position. It is unset once that is complete.
+    std::optional<Bytes> verified;
+    // The next chunk is expected to need so many bytes of rows, or so many log records.
+    size_t bytes_ahead = 0, records_ahead = 1'024;
+    uint64_t data_bytes = 0;  // the size of the partition's rows
+    PullGone failure;         // This says why the scan has failed.
     bool done = false;
     Instant used;
     Bytes sent_cursor;  // the cursor of the chunk that was sent last
@@ -208,12 +240,15 @@ class Exchanges {
 
     bool has_credit() const { return serial < serial_max && !done && pull != 0; }
   };
-  using Scans = std::map<uint64_t, Serving>;  // by scan number
-  enum class Step : uint8_t { done, later, failed };
+  using Scans = std::map<uint64_t, Serving>;                   // by scan number
+  enum class Step : uint8_t { done, later, reading, failed };  // `reading` waits for continue_reading().
+
+  struct Held;
 
   bool is_near(NodeNumber node) const { return node_.region_of(node) == node_.region; }
-  void stop(PartitionId partition, storage::Batch& batch);
-  void give_up(PartitionId partition);
+  // These two end a running pull. Its chunks stay if `may_resume` is set, and if the sync can be resumed.
+  void stop(PartitionId partition, storage::Batch& batch, bool may_resume = false);
+  void give_up(PartitionId partition, bool may_resume = false);
   bool is_from_former_replica(const Partition& partition, NodeNumber from, const Chunk& chunk) const;
   // These are in exchange_delegation.cc.
   bool is_delegated(PartitionId partition) const;
@@ -221,11 +256,45 @@ class Exchanges {
   bool is_long_sync(const Partition& partition, const Chunk& chunk, size_t factor = 1) const;
   bool try_postpone(const Partition& partition, const Chunk& chunk);
   bool try_delegate(Partition& partition, NodeNumber from, const Chunk& chunk);
+  // These are in exchange_resumes.cc.
+  bool try_pause(Partition& partition);
+  void drop_paused(PartitionId partition, storage::Batch& batch);
+  void expire_paused();
+  void plan_resumption(const Partition& partition, Running& running) const;
+  static void describe_stored(const Partition& partition, const Running& running, Pull& pull);
+  static void note_source(Partition& partition, const PullSourceRecord& record, storage::Batch& batch);
+  static void advance_resume_point(Partition& partition, const PullChunkRecord& record,
+                                   storage::Batch& batch);
+  void note_restart(const Partition& partition, NodeNumber from, const char* why,
+                    uint64_t log_bytes_needed = 0);
+  static bool may_resume_soon(const Partition& partition, const Pull& pull);
+  static PullGone::Why refusal_of(const Partition& partition, const Pull& pull);
+  bool is_worth_resuming(const Partition& partition) const;
+  bool awaits_resumable_start(const Partition& partition, const Pull& pull, Instant heard) const;
+  static std::optional<crdt::DotSet> awaited_dots(const Partition& partition);
+  // These are in exchange_holds.cc.
+  void note_finished(const Partition& partition, const Running& running);
+  void refresh_finished();
+  void tell_needs();
+  bool needs_log(const Running& running, const Partition& partition) const;
+  // These are in exchange_deltas.cc.
+  bool may_use_backlog(const Partition& partition, NodeNumber to, const Pull& pull) const;
+  static void take_from_backlog(const Partition& partition, crdt::DotSet&& lacks, Serving& serving);
+  Step fill_entries(Partition& partition, Serving& serving, Chunk& out, Held& held);
+  Step fill_from_backlog(Partition& partition, Serving& serving, Chunk& out, Held& held);
+  Step read_deltas(const Partition& partition, Serving& serving,
+                   std::span<const storage::LogPosition> records, Chunk& out, Held& held) const;
+  // These are in exchange_report.cc.
+  static uint64_t bytes_of_rows(const Partition& partition);
+  bool is_repairing() const;
+  std::string find_obstacle() const;
+  static uint64_t estimate_bytes_left(const Partition& partition, const Serving& serving, const Chunk& chunk);
   // These are in exchange_streams.cc.
   uint32_t credit_for(PartitionId id, const Running& running) const;
   bool take_streamed(NodeNumber from, const Chunk& chunk);
   void note_credit(Serving& serving, const Pull& pull) const;
   void stream_to(NodeNumber to);
+  void stream_to_all();
   void tick_streams();
   Step check_order(Partition& partition, Serving& serving) const;
 
@@ -234,7 +303,7 @@ class Exchanges {
   bool gives_way(PartitionId partition, const Running& running, bool silent) const;
   void ask(PartitionId partition, Running& running, bool is_repeated = false);
   void compare(const Partition& partition, Running& running) const;
-  bool begin(Partition& partition, Running& running, const Chunk& chunk, storage::Batch& batch) const;
+  bool begin(Partition& partition, Running& running, const Chunk& chunk, storage::Batch& batch);
   // Owns the bytes that an outgoing chunk refers to.
   struct Held {
     std::vector<std::pair<Bytes, Bytes>> ids;
@@ -247,7 +316,7 @@ class Exchanges {
   bool must_wait_for_merge(const Partition& partition, NodeNumber to, bool is_lost) const;
   Step send_chunk(Partition& partition, Scans::iterator scan, BytesView cursor);
   void answer_later(NodeNumber from, const Pull& pull, Instant heard);
-  void answer_those_that_wait();
+  void answer_those_that_wait(bool is_due = false);
   static crdt::Difference difference(const Partition& partition, const Pull& pull);
   Scans::iterator begin_scan(Partition& partition, NodeNumber from, const Pull& pull);
   Scans::iterator end_scan(Scans::iterator scan);
@@ -267,9 +336,12 @@ class Exchanges {
   void note_told(const Partition& partition, Serving& serving);
   bool is_late(const Serving& serving) const;
   bool is_under_way(const Serving& serving, BytesView cursor) const;
-  bool fill(Partition& partition, Serving& serving, uint64_t scan, Chunk& out, Held& held);
+  Step fill(Partition& partition, Serving& serving, uint64_t scan, Chunk& out, Held& held);
   void fill_ids(Partition& partition, bool local, Chunk& out, Held& held);
-  bool fill_entries(Partition& partition, const Serving& serving, Chunk& out, Held& held);
+  Step fill_rows(Partition& partition, Serving& serving, uint64_t scan, Chunk& out, Held& held);
+  void end_rows(const Partition& partition, Serving& serving, Chunk& out, Held& held);
+  bool awaits_rows(const Partition& partition, const crdt::Leaves& equal, BytesView cursor, BytesView next,
+                   size_t bytes) const;
   static uint64_t add_staged(const Partition& partition, uint64_t number, bool local, Chunk& out, Held& held);
   static bool add_pending(const Partition& partition, Chunk& out);
   void drop(Partition& partition, storage::Batch& batch);
@@ -283,8 +355,9 @@ class Exchanges {
   void keep_aside(Partition& partition, const PullChunkRecord& record, BytesView bytes,
                   storage::Batch& batch);
   bool admit_merge(const Partition& partition);
+  bool awaits_chunk(const Partition& partition) const;
   void apply_some(PartitionId partition);
-  enum class Applied : uint8_t { chunk, all, later };
+  enum class Applied : uint8_t { chunk, all, later, reading };
   Result<Applied> apply_next(Partition& partition, Bytes& chunk, storage::Batch& batch, bool replayed);
   Status apply_rows(Partition& partition, const PullChunkRecord& record, storage::Batch& batch);
   void finish(Partition& partition, storage::Batch&& batch);
@@ -300,7 +373,24 @@ class Exchanges {
   Done done_;
   std::vector<Wanted> queue_;  // at most one entry per partition and node
   std::map<PartitionId, Running> pulls_;
-  std::set<PartitionId> applying_;  // partitions whose chunks have all arrived
+  std::set<PartitionId> applying_;         // partitions whose chunks have all arrived
+  std::map<PartitionId, Instant> paused_;  // These syncs were interrupted at these times, and can be resumed.
+  // After a long sync, the stream needs the senders' logs for a while. A recovering node needs them until it
+  // votes, and refreshes the partition meanwhile.
+  struct Finished {
+    NodeNumber from{};
+    Instant at;
+    Duration held_for;
+    Instant held_until;
+  };
+  std::map<PartitionId, Finished> finished_;
+  std::set<NodeNumber> holders_;  // These nodes were last asked to hold their logs.
+  Instant next_needs_{INT64_MIN};
+  bool are_scans_reading_ = false;
+  std::set<PartitionId> reading_merges_;
+  // These partitions were fetched in full after Counted::partitions_lost had reached these values.
+  std::map<PartitionId, uint64_t> fetched_in_full_;
+  SyncProgress meter_;
   // A sync from another region that this node has merged, and that too few replicas have for a commit.
   struct Merged {
     Instant since;

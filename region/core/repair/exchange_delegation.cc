@@ -66,6 +66,7 @@ bool Exchanges::try_delegate(Partition& partition, NodeNumber from, const Chunk&
   Coordinator* coordinator = partition.coordinator();
   if (!node_.topology.placement.by_slots || coordinator == nullptr || coordinator->deposed() ||
       !node_.store.has_reserve() || !is_long_sync(partition, chunk) ||
+      partition.data().clock().covers(chunk.clock) ||  // The sync consists of deltas (rule 114).
       !(coordinator->delegation().begin(from, chunk.clock) || try_postpone(partition, chunk)))
     return false;
   storage::Batch batch;
@@ -75,7 +76,9 @@ bool Exchanges::try_delegate(Partition& partition, NodeNumber from, const Chunk&
 }
 
 void Exchanges::on_ask(NodeNumber from, const AskSync& ask, const Partition& partition) {
-  const auto is_busy = [&] { return wanted(partition.id) || partition.staging.any(); };
+  const auto is_busy = [&] {
+    return wanted(partition.id) || (partition.staging.any() && !paused_.contains(partition.id));
+  };
   const Peer* source = node_.peers.find(ask.source);
   if (!ask.lacks.empty() && source != nullptr && source->up && !is_busy())
     want(partition.id, ask.source, false, ask.lacks);

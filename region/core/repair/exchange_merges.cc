@@ -34,6 +34,17 @@ bool Exchanges::admit_merge(const Partition& partition) {
   return true;
 }
 
+// Returns true while a stored chunk is being fetched from the disk. The following chunks are requested too.
+bool Exchanges::awaits_chunk(const Partition& partition) const {
+  const StagedChunks& staging = partition.staging;
+  bool waits = false;
+  for (uint32_t ahead = 0; ahead < std::min<uint32_t>(staging.left(), kApplyBytes / kChunkBytes); ++ahead) {
+    const Bytes key = staging.key(staging.merged() + ahead);
+    if (node_.store.read_ahead({{{key, key + '\0'}}, 1, 2 * kChunkBytes, true}) && ahead == 0) waits = true;
+  }
+  return waits;
+}
+
 // Merges a few of the stored chunks. The remaining chunks follow in later ticks.
 void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
@@ -44,7 +55,9 @@ void Exchanges::apply_some(PartitionId id) {
     Bytes chunk;
     storage::Batch batch;
     batch.records.push_back(to_bytes(PullAppliedRecord{id}));
-    const auto applied = apply_next(partition, chunk, batch, false);
+    const Result<Applied> applied =
+        awaits_chunk(partition) ? Applied::reading : apply_next(partition, chunk, batch, false);
+    if (applied && *applied == Applied::reading) return static_cast<void>(reading_merges_.insert(id));
     bytes += std::max(chunk.size(), kChunkBytes);  // A short chunk may stand for large rows.
     note_received(id, MovePace::Step::merge, chunk.size());
     if (!applied) {
@@ -61,6 +74,7 @@ void Exchanges::apply_some(PartitionId id) {
     if (*applied == Applied::all) return finish(partition, std::move(batch));
     journal_.commit_from_reserve(std::move(batch));
     ++progress_;
+    meter_.note_merged(node_.now.monotonic);
     part_merged_(id);
   }
 }
@@ -78,6 +92,7 @@ void Exchanges::finish(Partition& partition, storage::Batch&& batch) {
   else
     journal_.commit_from_reserve(std::move(batch));
   forget(partition.id);
+  if (running.begun) note_finished(partition, running);
   std::erase_if(postponed_, [&](const auto& one) {
     return one.first == partition.id && one.second.until <= node_.now.monotonic;
   });
@@ -96,6 +111,12 @@ Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& ch
   const auto* record = std::get_if<PullChunkRecord>(&*decoded);
   if (record == nullptr) return Error{Errc::corrupt, "what was kept aside is no chunk"};
   if (is(kRows, record->cursor)) {
+    constexpr size_t kOwnBytesMax = 32 * kChunkBytes;
+    const BytesView next = is(kRows, record->next) ? record->next.substr(1) : BytesView();
+    if (!replayed && !partition.data().clock().empty() &&
+        awaits_rows(partition, partition.staging.difference().equal, record->cursor.substr(1), next,
+                    kOwnBytesMax))
+      return Applied::reading;
     if (Status merged = apply_rows(partition, *record, batch); !merged) return merged.error();
   } else if (!replayed) {  // A replay skips the deltas, because each has its own log record.
     for (const Entry& entry : record->entries)
@@ -136,6 +157,8 @@ Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record
   const bool has_erased_range = partition.data().ranges_merged() != ranges;
   if (!brings_updates && (has_erased_range || (!has_only_swept && partition.data().digest() != before)))
     partition.changes.note_repair(node_.data_time_ms());
+  if (*received && staging.difference().had.empty())
+    fetched_in_full_[partition.id] = work_.counted.partitions_lost;
   if (*received) partition.recount();
   return ok();
 }
@@ -169,11 +192,18 @@ Status Exchanges::replay(Partition& partition, const PullAbandonRecord& /*record
   return journal_.commit_replayed(std::move(batch));
 }
 
+Status Exchanges::replay(Partition& partition, const PullSourceRecord& record) {
+  if (!partition.staging.any() || partition.staging.complete()) return ok();
+  storage::Batch batch;
+  note_source(partition, record, batch);
+  return journal_.commit_replayed(std::move(batch));
+}
+
 void Exchanges::recovered(Partition& partition, storage::Batch& batch) {
   if (partition.staging.complete())
     applying_.insert(partition.id);
-  else if (partition.staging.any())
-    drop(partition, batch);  // The sender's scan served an earlier process, and cannot be resumed.
+  else if (partition.staging.any() && !try_pause(partition))
+    drop(partition, batch);
 }
 
 }  // namespace atolldb::region

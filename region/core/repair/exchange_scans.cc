@@ -86,9 +86,10 @@ void Exchanges::answer_later(NodeNumber from, const Pull& pull, Instant heard) {
 }
 
 // Retries the deferred pulls. Old pulls are dropped, because a receiver that still waits has asked again.
-void Exchanges::answer_those_that_wait() {
+void Exchanges::answer_those_that_wait(bool is_due) {
   const Instant now = node_.now.monotonic;
-  if (later_.empty() || now - looked_ < (node_.revision.moves() ? MovePace::kBurst : kLookAgain)) return;
+  if (later_.empty() || (!is_due && now - looked_ < (node_.revision.moves() ? MovePace::kBurst : kLookAgain)))
+    return;
   looked_ = now;
   const auto waiting = std::exchange(later_, {});
   for (const auto& [key, later] : waiting)
@@ -124,7 +125,14 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
     if (serving == scans_.end()) {
       if (needs_coordinator(node_, from, pull.lost_start != 0) && partition->coordinator() == nullptr)
         return work_.out.send(from, PullGone{pull.partition, pull.id});
-      if (!admit_scan(*partition, from, pull)) return answer_later(from, pull, heard);
+      if (!admit_scan(*partition, from, pull) || awaits_resumable_start(*partition, pull, heard))
+        return answer_later(from, pull, heard);
+      const PullGone::Why refusal = refusal_of(*partition, pull);
+      if (refusal == PullGone::Why::unresumable && pull.stored.unanswered < kAsksSome &&
+          may_resume_soon(*partition, pull))
+        return answer_later(from, pull, heard);
+      if (refusal != PullGone::Why::unsaid)
+        return work_.out.send(from, PullGone{pull.partition, pull.id, refusal});
       serving = begin_scan(*partition, from, pull);
     }
   }
@@ -139,7 +147,8 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
     return stream_to(from);
   }
   if (is_under_way(serving->second, pull.cursor)) return;
-  if (send_chunk(*partition, serving, pull.cursor) == Step::later) answer_later(from, pull, heard);
+  const Step step = send_chunk(*partition, serving, pull.cursor);
+  if (step == Step::later || step == Step::reading) answer_later(from, pull, heard);
 }
 
 // A pull waits while this node merges the rows of another sync, as they are ahead of the version vector.
@@ -158,15 +167,26 @@ Exchanges::Step Exchanges::send_chunk(Partition& partition, Scans::iterator scan
   Chunk out;
   Held held;
   out.cursor = cursor;
-  if (order == Step::failed || give_up_if_late(partition, serving) ||
-      !fill(partition, serving, scan->first, out, held)) {
+  const Step filled = order == Step::failed || give_up_if_late(partition, serving)
+                          ? Step::failed
+                          : fill(partition, serving, scan->first, out, held);
+  are_scans_reading_ = are_scans_reading_ || filled == Step::reading;
+  if (filled == Step::reading) return filled;
+  if (filled == Step::failed) {
     if (held_.damaged.contains(partition.id)) return Step::failed;
-    work_.out.send(to, PullGone{partition.id, std::exchange(serving.pull, 0)});
+    work_.out.send(to, PullGone{partition.id, std::exchange(serving.pull, 0), serving.failure.why,
+                                serving.failure.log_bytes_needed});
     serving.used = Instant{INT64_MIN / 2};  // The next tick with disk space ends the scan.
     return Step::failed;
   }
   if (!out.last && out.next == out.cursor) return Step::later;  // The sent updates are not committed yet.
   if (sends_move(partition, to)) pace_.spend(MovePace::Step::send, out.units.size(), node_.now.monotonic);
+  if (const Peer* peer = node_.peers.find(to);
+      !out.last && peer != nullptr && has_feature(*peer, Feature::resumed_syncs)) {
+    out.bytes_left = estimate_bytes_left(partition, serving, out);
+    out.is_resumable = serving.awaited.has_value();
+    if (serving.awaited) out.awaited = *serving.awaited;
+  }
   if (!partition.members().has(to)) work_.counted.bytes_taught += out.units.size();
   // The chunk is sent only when this node's log is synced, because the receiver will acknowledge its updates.
   if (serving.has_credit()) {
@@ -256,18 +276,37 @@ crdt::Difference Exchanges::difference(const Partition& partition, const Pull& p
 }
 
 Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumber from, const Pull& pull) {
-  const crdt::Difference by = pull.had.empty() ? crdt::Difference{} : difference(partition, pull);
-  auto scan = partition.data().begin_scan(by);
+  crdt::Replica& data = partition.data();
+  const bool resumes = pull.kind == PullKind::resume,
+             uses_backlog = !resumes && may_use_backlog(partition, from, pull);
+  crdt::Difference by{~crdt::Leaves(), pull.had};
+  if (resumes)
+    by.equal = crdt::leaves_of(pull.stored.equal);
+  else if (!uses_backlog)
+    by = pull.had.empty() ? crdt::Difference{} : difference(partition, pull);
+  auto scan = data.begin_scan(by);
   Serving serving;
   if (!by.had.empty()) serving.equal = crdt::to_bytes(by.equal);
   serving.partition = partition.id;
   serving.to = from;
   serving.pull = pull.id;
-  serving.clock = std::move(scan.clock);
+  serving.clock = resumes ? pull.stored.clock : scan.clock;
+  serving.data_bytes = bytes_of_rows(partition);
+  serving.bytes_ahead = node_.clears.sync_chunk_bytes;
+  if (resumes) {
+    take_from_backlog(partition, crdt::minus(crdt::minus(scan.clock, serving.clock), pull.stored.known),
+                      serving);
+    if (is(kRows, pull.cursor) && !canary("resumed_leaf_unverified")) serving.verified.emplace();
+  } else if (uses_backlog) {
+    // The receiver treats an update in this vector as deleted if no row has it.
+    if (!canary("backlog_sync_claims_all")) serving.clock.intersect(pull.had);
+    take_from_backlog(partition, crdt::minus(scan.clock, pull.had), serving);
+  }
+  if (!resumes && (uses_backlog || is_worth_resuming(partition))) serving.awaited = awaited_dots(partition);
   serving.vote = node_.own.standing == Standing::vote;
   serving.entered = partition.entered_deltas.begin_scan();
   serving.checked = serving.entered;
-  serving.ordered = serving.clock;
+  serving.ordered = scan.clock;
   serving.far = !is_near(from);
   serving.outside = is_outside(partition, from);
   serving.lost = pull.lost_start != 0;
@@ -351,8 +390,9 @@ bool Exchanges::end_scans(PartitionId partition) {
   return true;
 }
 
-// Fills the chunk `out` with the next rows to send. Returns false if those rows are no longer available.
-bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chunk& out, Held& held) {
+// Fills the chunk `out` with what follows its cursor. Fails if those rows or deltas are no longer available.
+Exchanges::Step Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chunk& out,
+                                Held& held) {
   const bool local = !serving.far;
   out.partition = partition.id;
   out.id = serving.pull;
@@ -361,27 +401,18 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   out.equal = serving.equal;
   out.vote = serving.vote;
   out.covered = serving.covered;
-  if (out.cursor.empty() || is(kIds, out.cursor)) {
+  Step step = Step::done;
+  if (out.cursor.empty() || is(kIds, out.cursor))
     fill_ids(partition, local, out, held);
-  } else if (is(kRows, out.cursor)) {
-    held.rows =
-        partition.data().scan(scan % kScanNumbers, out.cursor.substr(1), node_.clears.sync_chunk_bytes);
-    note_missing(node_, held_, partition.id, held.rows.differing);
-    // The scan fails if rows are missing here, because the receiver would treat those rows as deleted.
-    if (is_being_mended(node_, partition.id)) return false;
-    if (held_.damaged.contains(partition.id)) return false;
-    out.units = held.rows.units;
-    if (held.rows.next.empty() && serving.outside) note_told(partition, serving);
-    out.last = held.rows.next.empty() && partition.entered_deltas.end() == serving.entered &&
-               !(local && !partition.conditional.pending().empty()) && !partition.staging.complete() &&
-               may_end(partition, serving);
-    if (!out.last)
-      held.next = held.rows.next.empty() ? entries_from(serving.entered) : kRows + held.rows.next;
-  } else if (!fill_entries(partition, serving, out, held)) {
-    return false;
-  }
+  else if (is(kRows, out.cursor))
+    step = fill_rows(partition, serving, scan % kScanNumbers, out, held);
+  else if (out.cursor == kBehindRows)
+    end_rows(partition, serving, out, held);
+  else
+    step = sequence_of(out.cursor) != 0 ? fill_from_backlog(partition, serving, out, held)
+                                        : fill_entries(partition, serving, out, held);
   out.next = held.next;
-  if (!out.last || !local) return true;  // The remaining fields are sent only within the region.
+  if (step != Step::done || !out.last || !local) return step;  // The remaining fields stay within the region.
   out.committed = partition.commits.committed();
   out.stamp = partition.stamp();
   out.promised = partition.promised();
@@ -389,7 +420,55 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   out.lost_epoch = partition.request_ids.lost_epoch();
   out.ids_forgotten_ms = partition.request_ids.forgotten_ms();
   out.journalled = partition.backlog.journalled.list(kJournalledMax);
-  return true;
+  return step;
+}
+
+// Returns true while the rows of a sync's range are being fetched from the disk.
+bool Exchanges::awaits_rows(const Partition& partition, const crdt::Leaves& equal, BytesView cursor,
+                            BytesView next, size_t bytes) const {
+  storage::ScanStep step{{}, SIZE_MAX, bytes + bytes / 4};
+  for (auto& [from, to] : partition.data().ranges_to_sync(equal, cursor, next))
+    step.ranges.push_back({std::move(from), std::move(to)});
+  return !step.ranges.empty() && node_.store.read_ahead(std::move(step));
+}
+
+Exchanges::Step Exchanges::fill_rows(Partition& partition, Serving& serving, uint64_t scan, Chunk& out,
+                                     Held& held) {
+  crdt::Replica& data = partition.data();
+  const BytesView cursor = out.cursor.substr(1);
+  // A row that this disk has lost shows only in the sum of its whole leaf, and would travel as a delete.
+  if (serving.verified) {
+    const size_t bytes = 4 * node_.clears.sync_chunk_bytes;
+    const Bytes from = std::max(*serving.verified, data.digests().begin_of(data.digests().leaf_at(cursor)));
+    if (awaits_rows(partition, {}, from, cursor, bytes)) return Step::reading;
+    serving.verified = data.verify_before(scan, cursor, bytes);
+    if (*serving.verified != cursor) return Step::reading;
+    serving.verified.reset();
+  }
+  const crdt::Leaves equal = crdt::leaves_of(serving.equal);
+  if (awaits_rows(partition, equal, cursor, {}, serving.bytes_ahead)) return Step::reading;
+  held.rows = data.scan(scan, cursor, node_.clears.sync_chunk_bytes);
+  note_missing(node_, held_, partition.id, held.rows.differing);
+  // The scan fails if rows are missing here, because the receiver would treat those rows as deleted.
+  if (is_being_mended(node_, partition.id) || held_.damaged.contains(partition.id)) return Step::failed;
+  out.units = held.rows.units;
+  if (held.rows.next.empty()) {
+    end_rows(partition, serving, out, held);
+    return Step::done;
+  }
+  held.next = kRows + held.rows.next;
+  // The next rows can arrive while this chunk travels.
+  serving.bytes_ahead = std::max(held.rows.bytes_read, node_.clears.sync_chunk_bytes);
+  awaits_rows(partition, equal, held.rows.next, {}, serving.bytes_ahead);
+  return Step::done;
+}
+
+void Exchanges::end_rows(const Partition& partition, Serving& serving, Chunk& out, Held& held) {
+  if (serving.outside) note_told(partition, serving);
+  out.last = serving.lacks.empty() && partition.entered_deltas.end() == serving.entered &&
+             (serving.far || partition.conditional.pending().empty()) && !partition.staging.complete() &&
+             may_end(partition, serving);
+  if (!out.last) held.next = entries_from(serving.entered, 0, serving.backlog_begin);
 }
 
 // Fills `out` with a page of request ids, or with the pages of receipts that follow them. Neither ever leaves
@@ -411,64 +490,6 @@ void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& hel
     if (next != 0) append_big_endian(held.next = {kIds, kReceiptsCursor}, next);
   }
   for (const auto& [id, entry] : ids) out.request_ids.emplace_back(id, entry);
-}
-
-// Fills `out` with the deltas logged since the scan began. Returns false if the log no longer has them.
-// Another region or a future replica gets only the deltas that were logged before the last row was sent,
-// because every update that it gets has to commit before the sync ends.
-bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk& out, Held& held) {
-  const bool local = !serving.far;
-  const EnteredDeltas& entered = partition.entered_deltas;
-  uint64_t number = number_of(out.cursor);
-  const uint64_t end = serving.outside ? serving.told_end : entered.end();
-  if (!is(kEntries, out.cursor) || number < serving.entered || number > end) return false;
-  for (size_t bytes = 0; number < end && bytes < kChunkBytes; ++number) {
-    auto sendable = partition.backlog.read(entered.at(number));
-    if (!sendable) return false;
-    bytes += sendable->record_bytes.size();
-    held.entries.push_back(std::move(*sendable));
-  }
-  // Other regions get only the deltas, without timestamps, request ids and decisions on conditional writes.
-  for (const auto& sendable : held.entries)
-    out.entries.push_back(local ? sendable.entry() : Entry{{}, {}, sendable.record.delta});
-  const uint64_t staged = staged_of(out.cursor);
-  out.last = number == end && may_end(partition, serving);
-  if (const uint64_t next = out.last ? add_staged(partition, staged, local, out, held) : 0; next != 0) {
-    out.last = false;
-    held.next = entries_from(number, next);
-    return true;
-  }
-  if (!out.last) held.next = entries_from(number, staged);
-  return !out.last || !local || add_pending(partition, out);
-}
-
-// Adds the next chunk of deltas that this node has received in another sync but not logged yet. The rows
-// already include those updates, and logging them may have to wait for the very replica that is pulling.
-// Returns the number of the following chunk, or 0 if no chunk is left.
-uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool local, Chunk& out,
-                               Held& held) {
-  if (!partition.staging.complete()) return 0;
-  const StagedChunks& staging = partition.staging;
-  number = std::max<uint64_t>(number, staging.merged());
-  if (number >= staging.staged()) return 0;
-  if (!staging.read(held.staged, static_cast<uint32_t>(number - staging.merged()))) return 0;
-  const auto record = decode_record(held.staged);
-  const auto* chunk = record ? std::get_if<PullChunkRecord>(&*record) : nullptr;
-  if (chunk == nullptr) return 0;  // apply_next() reports the error.
-  for (const Entry& entry : chunk->entries)
-    if (local || !entry.pending()) out.entries.push_back(local ? entry : Entry{{}, {}, entry.delta});
-  return number + 1;
-}
-
-// Adds the unapplied conditional writes, which no row has yet. Returns false if they exceed one message.
-bool Exchanges::add_pending(const Partition& partition, Chunk& out) {
-  size_t bytes = 0;
-  for (const auto& [dot, pending] : partition.conditional.pending()) {
-    if (bytes > 0 && bytes + pending.bytes() > kPendingBytesMax) return false;
-    bytes += pending.bytes();
-    out.entries.push_back(pending.entry());
-  }
-  return true;
 }
 
 }  // namespace atolldb::region

@@ -69,15 +69,20 @@ void Exchanges::stream_to(NodeNumber to) {
     if (next == scans_.end()) return;
     Serving& serving = next->second;
     Partition* partition = wake_(serving.partition);
-    const bool is_sent = partition != nullptr && !must_wait_for_merge(*partition, to, serving.lost) &&
-                         send_chunk(*partition, next, Bytes(serving.next)) == Step::done;
-    serving.due = is_sent ? now : now + kLookAgain;
+    const Step step = partition == nullptr || must_wait_for_merge(*partition, to, serving.lost)
+                          ? Step::later
+                          : send_chunk(*partition, next, Bytes(serving.next));
+    serving.due = step == Step::done ? now : now + (step == Step::reading ? Duration{1} : kLookAgain);
   }
 }
 
 void Exchanges::tick_streams() {
   sender_.tick();
   if (!node_.own.joining) receiver_.tick();
+  stream_to_all();
+}
+
+void Exchanges::stream_to_all() {
   std::set<NodeNumber> receivers;
   for (const auto& [number, serving] : scans_)
     if (serving.has_credit() && node_.peers.up(serving.to)) receivers.insert(serving.to);

@@ -277,6 +277,7 @@ struct NodeDisk::Replay {
   Status apply(Partition& p, const PullChunkRecord& r) const { return disk.exchanges_.replay(p, r); }
   Status apply(Partition& p, const PullAppliedRecord& r) const { return disk.exchanges_.replay(p, r); }
   Status apply(Partition& p, const PullAbandonRecord& r) const { return disk.exchanges_.replay(p, r); }
+  Status apply(Partition& p, const PullSourceRecord& r) const { return disk.exchanges_.replay(p, r); }
   Status apply(const HintRecord& r) const { return HintStore::replay(disk.journal_, r); }
 
   static Status apply(Partition& p, const PullBeginRecord& r) {

@@ -193,21 +193,21 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
     bytes = 0;
   };
   read.reserve(kLateEntries);  // Views point into the records, so the vector must not reallocate.
-  for (uint64_t s = partition_.backlog.begin(); s < partition_.backlog.end(); ++s) {
-    const auto& entry = partition_.backlog.at(s);
-    if (clock.contains(entry.dot) || !partition_.backlog.is_newest(entry)) continue;
-    if (sent >= kLateBytesMax) break;
+  const auto is_known = [&](const crdt::DotSet& span) { return clock.covers(span); };
+  partition_.backlog.visit_needed(last, is_known, [&](const Backlog::Entry& entry, uint64_t sequence) {
+    if (clock.contains(entry.dot) || !partition_.backlog.is_newest(entry)) return true;
     auto sendable = partition_.backlog.read(entry);
     if (!sendable) {
       unreadable.push_back(entry);
-      continue;
+      return true;
     }
     bytes += entry.bytes;
     sent += entry.bytes;
-    last = s;
+    last = sequence;
     read.push_back(std::move(*sendable));
     if (bytes >= kLateBytes || read.size() == kLateEntries) flush();
-  }
+    return sent < kLateBytesMax;
+  });
   flush();
   for (const auto& entry : unreadable) partition_.backlog.lose(entry);  // Only a sync can deliver it.
 }

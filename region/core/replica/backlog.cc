@@ -46,6 +46,35 @@ std::optional<Backlog::Sendable> Backlog::borrow(const Entry& entry) const {
   return out;
 }
 
+// The page cache still has what was written last.
+bool Backlog::is_recent(storage::LogPosition at) const {
+  return at.value + store_.log_segment_bytes() > store_.log_end().value;
+}
+
+// The following groups are requested too, so that a stream rarely has to wait for them.
+bool Backlog::awaits_disk(uint64_t sequence) const {
+  constexpr uint64_t kGroups = 3;
+  if (is_recent(at(sequence).at)) return false;
+  const uint64_t first = sequence / kReadAheadEntries * kReadAheadEntries;
+  std::vector<storage::LogPosition> records;
+  bool waits = false;
+  for (uint64_t group = first; group < first + kGroups * kReadAheadEntries; group += kReadAheadEntries) {
+    records.clear();
+    for (uint64_t one = std::max(group, begin()); one < std::min(group + kReadAheadEntries, end()); ++one)
+      if (const storage::LogPosition position = at(one).at; !is_recent(position)) records.push_back(position);
+    if (awaits_disk(records) && group == first) waits = true;
+  }
+  return waits;
+}
+
+bool Backlog::awaits_disk(std::span<const storage::LogPosition> records) const {
+  bool waits = false;
+  for (size_t first = 0; first < records.size() && !is_recent(records[first]); first += kReadAheadEntries)
+    waits |= store_.read_log_ahead(
+        records.subspan(first, std::min<size_t>(kReadAheadEntries, records.size() - first)));
+  return waits;
+}
+
 // A superseded write is sent as another delta than the logged one.
 void Backlog::keep_newest(const region::Entry& logged) {
   static_assert(RecentDeltas::kDeltaBytesMax < LargeUpdates::kBytesMin, "read() has to count large updates");

@@ -10,6 +10,7 @@
 
 #include <memory>
 #include <optional>
+#include <span>
 
 #include "crdt/deltas/delta.h"
 #include "crdt/replica/replica.h"
@@ -27,7 +28,7 @@ Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged);
 // Returns true, unless a canary is switched on.
 bool outcomes_enter_epochs();
 
-class Backlog : public storage::Outbox {
+class Backlog final : public storage::Outbox {
  public:
   // An update as read from its newest log record. The views in `record` point into the two other fields.
   struct Sendable {
@@ -53,6 +54,10 @@ class Backlog : public storage::Outbox {
   // Works like read(), but refers to the partition's copy of a huge update. The result is valid only until
   // the partition changes.
   std::optional<Sendable> borrow(const Entry& entry) const;
+  // These two return true while old log records are being fetched from the disk. Reading them is slow until
+  // then.
+  bool awaits_disk(uint64_t sequence) const override;
+  bool awaits_disk(std::span<const storage::LogPosition> records) const;
   // Keeps the delta of the entry that was added last in memory, if this region has to send it to others.
   void keep_newest(const region::Entry& logged);
   // Returns the delta that read() would return, or no bytes if it is not in memory. The view is valid until
@@ -83,6 +88,7 @@ class Backlog : public storage::Outbox {
   UpdateAges ages;
 
  private:
+  bool is_recent(storage::LogPosition at) const;
   std::optional<Sendable> with_verdict(Sendable&& out, storage::LogPosition at) const;
 
   const NodeState& node_;

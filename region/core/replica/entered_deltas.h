@@ -23,12 +23,16 @@ class EnteredDeltas {
     scanning_ = first.has_value();
     const uint64_t needed = std::min(first.value_or(end()), end());
     for (; first_ < needed && !at_.empty(); ++first_) at_.pop_front();
+    if (!at_.empty()) lowest_ = std::ranges::min(at_);
   }
   // Records the log position of a merged delta, if a scan is running.
   void note(storage::LogPosition at) {
-    if (scanning_) at_.push_back(at);
+    if (!scanning_) return;
+    lowest_ = at_.empty() ? at : std::min(lowest_, at);
+    at_.push_back(at);
   }
 
+  bool is_scanning() const { return scanning_; }
   // Returns the number that the next delta gets.
   uint64_t end() const { return first_ + at_.size(); }
   storage::LogPosition at(uint64_t number) const {
@@ -37,12 +41,13 @@ class EnteredDeltas {
   }
   // Returns the position from which the log has to be kept, or nothing if no scan needs a delta.
   std::optional<storage::LogPosition> oldest() const {
-    return at_.empty() ? std::nullopt : std::optional(at_.front());
+    return at_.empty() ? std::nullopt : std::optional(lowest_);
   }
 
  private:
   uint64_t first_ = 0;  // the number of the first delta in `at_`
   std::deque<storage::LogPosition> at_;
+  storage::LogPosition lowest_;  // A conditional write is merged later than it was logged.
   bool scanning_ = false;
 };
 

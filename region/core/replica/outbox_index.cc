@@ -89,8 +89,8 @@ std::optional<storage::LogRange> OutboxIndex::due(
 void OutboxIndex::write(storage::LogRange range, const std::vector<OutboxImage>& images,
                         std::vector<storage::Batch::Change>& meta) const {
   for (const storage::LogRange& row : stale_) meta.push_back({row_key(row), std::nullopt});
-  for (const storage::LogRange& row : rows_)
-    if (row.end <= store_.log_begin()) meta.push_back({row_key(row), std::nullopt});
+  for (auto row = rows_.begin(); row != rows_.end() && row->end <= store_.log_begin(); ++row)
+    meta.push_back({row_key(*row), std::nullopt});
   meta.push_back({row_key(range), encode_versioned(kRowVersion, Row{images})});
 }
 

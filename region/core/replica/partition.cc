@@ -480,7 +480,7 @@ void Partition::recount() {
 void Partition::note_confirmed(const crdt::DotSet& dots) {
   backlog.note_confirmed(dots);
   // A running scan ends with the writes that were applied meanwhile, and needs their outcomes for that.
-  if (!entered_deltas.oldest()) conditional.confirm(backlog.confirmed());
+  if (!entered_deltas.is_scanning()) conditional.confirm(backlog.confirmed());
   commits.forget_applied(backlog.confirmed());
   dirty_ = true;
 }

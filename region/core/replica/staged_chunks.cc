@@ -4,13 +4,23 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/ensure.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::region {
 
-// A chunk's record is stored under a meta key that consists of 's', the partition and the chunk's number.
-Bytes StagedChunks::key(uint32_t number) const {
+namespace {
+constexpr uint8_t kResumePointVersion = 1;
+}  // namespace
+
+// The resume point is stored under this meta key, and each chunk's record under the key and its number.
+Bytes StagedChunks::prefix() const {
   Bytes key = "s";
   append_big_endian(key, raw(partition_), 2);
+  return key;
+}
+
+Bytes StagedChunks::key(uint32_t number) const {
+  Bytes key = prefix();
   append_big_endian(key, number, 4);
   return key;
 }
@@ -28,6 +38,7 @@ void StagedChunks::add(BytesView chunk_record, bool last, storage::Batch& batch)
   ensure(any_, "chunks come after their sync has begun");
   batch.meta.push_back({key(image_.staged++), Bytes(chunk_record)});
   image_.complete = last;
+  if (last) forget_resume_point(batch);
   has_changed = true;
 }
 
@@ -42,12 +53,32 @@ void StagedChunks::drop(storage::Batch& batch) {
   has_changed = has_changed || any_;
   for (uint32_t number = image_.merged; number < image_.staged; ++number)
     batch.meta.push_back({key(number), std::nullopt});
+  forget_resume_point(batch);
   end();
+}
+
+void StagedChunks::keep(ResumePoint&& point, storage::Batch& batch) {
+  ensure(any_ && !complete(), "only an incomplete sync can be resumed");
+  batch.meta.push_back({prefix(), encode_versioned(kResumePointVersion, point)});
+  resume_ = std::move(point);
+}
+
+void StagedChunks::rewind(storage::Batch& batch) {
+  while (resume_ && image_.staged > resume_->kept) batch.meta.push_back({key(--image_.staged), std::nullopt});
+  has_changed = true;
+}
+
+void StagedChunks::forget_resume_point(storage::Batch& batch) {
+  if (std::exchange(resume_, std::nullopt)) batch.meta.push_back({prefix(), std::nullopt});
 }
 
 void StagedChunks::restore(Image&& image) {
   any_ = true;
   image_ = std::move(image);
+  // Without a readable resume point, the sync begins again.
+  if (Bytes stored; !complete() && store_.get_meta(prefix(), stored) == storage::Found::yes)
+    if (auto point = decode_versioned<ResumePoint>(kResumePointVersion, stored, "a resume point"))
+      resume_ = std::move(*point);
 }
 
 void StagedChunks::end() {

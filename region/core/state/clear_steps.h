@@ -31,6 +31,10 @@ struct ClearSteps {
   size_t spilled_from_bytes = 2U << 20;  // A partition's snapshot then moves its earlier rows to the store.
   // A sync waits this long for missing followers. Self-healing usually begins after ten minutes.
   Duration sync_postponed_max = Duration::seconds(900);
+  // Both sides of an interrupted sync wait this long for each other (rules 113 and 115).
+  Duration sync_resumed_within = Duration::seconds(900);
+  Duration sync_refreshed_every = Duration::seconds(60);  // while a node recovers (rule 114)
+  size_t replayed_into_gap_max = 4'096;  // A follower that needs a sync gets no more old updates (rule 116).
   // A packed update is huge if it reaches both sizes (huge_update.h). Long rows count as several rows, and
   // all rows extend the timeouts. An update of any kind shares its log record if it reaches the first size.
   size_t huge_bytes_min = 8U << 20, huge_rows_min = 200'000;

@@ -26,7 +26,8 @@ class Replica;
 namespace atolldb::region {
 
 struct Host {
-  size_t walked_max = kWalkedMax;  // This is at least 1.
+  size_t walked_max = kWalkedMax;             // This is at least 1.
+  uint64_t backlog_entries_max = UINT64_MAX;  // This bounds the memory of all backlogs' indexes.
   FoldPace folds;
   size_t key_stamp_slots =
       size_t{1} << 20;  // KeyStamps has so many slots of 8 bytes. This is a power of two.

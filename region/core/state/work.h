@@ -32,6 +32,7 @@
 #include "region/core/state/recent_uses.h"
 #include "region/core/state/script_turns.h"
 #include "region/core/state/session_stamps.h"
+#include "region/core/state/sync_holds.h"
 #include "region/core/state/tracked_keys.h"
 #include "region/core/state/watches.h"
 #include "region/core/state/write_windows.h"
@@ -114,6 +115,7 @@ struct Work {
   LargeAnswers answers;
   WriteWindows writes;
   DiskShares disk_shares;
+  SyncHolds sync_holds;
   ScriptTurns scripts;
   DraftLine draft_line{scripts};
   Watches watches;

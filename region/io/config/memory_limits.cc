@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <ctime>
 #include <exception>
+#include <fstream>
 #include <new>
 #include <system_error>
 
@@ -79,6 +80,21 @@ Status fit_into_address_space() {
                              " MiB, expected at least " + std::to_string(kAddressSpaceBytesMin >> 20) +
                              " MiB plus the size of the data: raise `ulimit -v` and `ulimit -d`, or LimitAS "
                              "and LimitDATA of systemd"};
+}
+
+uint64_t usable_memory_bytes() {
+  uint64_t bytes =
+      static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES)) * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+  std::ifstream groups("/proc/self/cgroup");
+  for (std::string line; std::getline(groups, line);) {
+    if (!line.starts_with("0::/")) continue;
+    for (std::string path = line.substr(3) + "/"; !path.empty();) {
+      path.resize(path.rfind('/'));
+      if (uint64_t limit = 0; std::ifstream("/sys/fs/cgroup" + path + "/memory.max") >> limit)
+        bytes = std::min(bytes, limit);
+    }
+  }
+  return bytes;
 }
 
 void exit_when_out_of_memory(const std::string& node, bool log_json, int exit_code) {

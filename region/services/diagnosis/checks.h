@@ -75,6 +75,10 @@ Lines find_stalled_expiry(const Reports& nodes);
 Lines find_disputed_time(const Reports& nodes);
 // Names the partitions that approach a limit of their size (docs/reference/limits.md, Large partitions).
 Lines find_large_partitions(const Placement& placement, const Reports& nodes);
+// Gives the progress of each node that receives syncs.
+Lines find_repairs(const Reports& nodes);
+// Says why a node's syncs stand still, or have begun again.
+Lines find_stalled_repairs(const Reports& nodes);
 // Reports the long syncs that coordinators have postponed, or have to merge themselves.
 Lines find_long_syncs(const Placement& placement, const Reports& nodes);
 // Names the regions whose quorums would make the requests of a large partition wait for every long sync.

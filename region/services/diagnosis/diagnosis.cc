@@ -102,11 +102,13 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::warning, find_large_partitions(topology.placement, nodes),
       "Spread the data over more databases, hash tags or keys. See \"Large partitions\" on the manual's page "
       "of limits.");
+  add(Severity::warning, find_stalled_repairs(nodes));
   add(Severity::warning, find_long_syncs(topology.placement, nodes),
       "Start the region's stopped nodes, and give full disks more space.");
   add(Severity::warning, find_regions_without_spare(topology, nodes));
 
   add(Severity::warning, find_healing(topology, nodes));
+  add(Severity::note, find_repairs(nodes));
   add(Severity::note, find_catching_up(nodes));
   add(Severity::note, find_returning_nodes(nodes));
   add(Severity::note, find_open_conflicts(nodes));
