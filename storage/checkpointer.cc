@@ -129,6 +129,7 @@ void Checkpointer::complete(Instant now) {
       reserve_at_ = now + kFullRetry;
     }
   }
+  if (written == Table::Written::disk_full || (done && !reserved)) hooks_.lacks_space();
   if (news) hooks_.notify();
 }
 

@@ -16,8 +16,9 @@ namespace atolldb::storage {
 class Checkpointer final : public Worker {
  public:
   struct Hooks {
-    std::function<void()> wake;    // wakes the worker
-    std::function<void()> notify;  // called by the worker when poll(), has_room() or failed() changes
+    std::function<void()> wake;         // wakes the worker
+    std::function<void()> notify;       // called by the worker when poll(), has_room() or failed() changes
+    std::function<void()> lacks_space;  // called by the worker whenever a write or the reserve finds no space
   };
   // `log` and `table` must outlive this object. `largest`, a full memtable's size, sizes the disk reserve.
   Checkpointer(const LogWriter& log, Table& table, uint64_t largest, Hooks hooks);

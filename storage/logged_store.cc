@@ -6,6 +6,7 @@
 #include "crdt/base/prng.h"
 #include "storage/checkpointer.h"
 #include "storage/interface/batch_check.h"
+#include "storage/log/log_budget.h"
 #include "storage/log/log_recovery.h"
 #include "storage/log/log_writer.h"
 #include "storage/log/segment_pool.h"
@@ -67,6 +68,10 @@ void LoggedStore::start(RecoveredLog&& found) {
   damaged_ = found.damaged;
   excess_bytes_ = active_.bytes();
   durable_ = {found.end};
+  if (!found.kept.empty()) {
+    held_ = LogPosition{};
+    recovered_end_ = durable_;
+  }
   SegmentPool::Options pool_options;
   pool_options.directory = log_directory_;
   pool_options.segment_bytes = options_.log_segment_bytes;
@@ -80,16 +85,20 @@ void LoggedStore::start(RecoveredLog&& found) {
   LogWriter::Options log_options;
   log_options.incarnation = incarnation_;
   log_options.periodic = options_.durability == Durability::periodic;
-  log_ =
-      std::make_unique<LogWriter>(log_options, std::move(found.kept), found.end, found.next_sequence, *pool_,
-                                  LogWriter::Hooks{[this] { wake(Job::log); },
-                                                   [this] {
-                                                     checkpointer_->handle_synced();
-                                                     report_news();
-                                                   }});
+  log_ = std::make_unique<LogWriter>(log_options, std::move(found.kept), found.end, found.next_sequence,
+                                     *files_, *pool_,
+                                     LogWriter::Hooks{[this] { wake(Job::log); },
+                                                      [this] {
+                                                        checkpointer_->handle_synced();
+                                                        report_news();
+                                                      }});
   checkpointer_ = std::make_unique<Checkpointer>(
       *log_, *table_, options_.memtable_bytes,
-      Checkpointer::Hooks{[this] { wake(Job::checkpoint); }, [this] { report_news(); }});
+      Checkpointer::Hooks{[this] { wake(Job::checkpoint); }, [this] { report_news(); },
+                          [this] {
+                            has_data_lacked_space_ = true;
+                            if (is_log_long_) report_news();
+                          }});
   disk_full_ = !checkpointer_->has_reserve();
 }
 
@@ -285,9 +294,41 @@ void LoggedStore::release_log(LogPosition keep_from) {
   drop_log();
 }
 
+void LoggedStore::hold_log(std::optional<LogPosition> from) {
+  held_ = from;
+  recovered_end_.reset();
+  if (recovered()) drop_log();
+}
+
+LogBudget LoggedStore::log_budget() const {
+  return {{.bytes_max = options_.log_bytes_max,
+           .follows_disk = options_.log_follows_disk,
+           .segment_bytes = options_.log_segment_bytes,
+           .step_bytes = 2 * options_.memtable_bytes},
+          pool_->disk_space(),
+          log_->kept_bytes()};
+}
+
+bool LoggedStore::has_data_reserve() const {
+  return checkpointer_->has_reserve() && checkpointer_->has_room();
+}
+
+// The data file does not say how much space it lacks. The log therefore gives up one step for each failed
+// attempt, and only after the previous step has been deleted.
+void LoggedStore::make_way_for_data() {
+  log_->drop_to_size(log_budget().allowed_by_disk(), checkpoint_);
+  if (has_data_lacked_space_.exchange(false) && !has_data_reserve() && !pool_->is_releasing())
+    log_->drop_to_size(log_budget().allowed_without_reserve(), checkpoint_, LogWriter::Dropped::deleted);
+  is_log_long_ = log_budget().is_long();
+  pool_->watch_disk(is_log_long_);
+}
+
 void LoggedStore::drop_log() {
   log_->drop_below(std::min(released_, checkpoint_));
-  log_->drop_to_size(options_.log_bytes_max, checkpoint_);
+  const uint64_t limit = log_budget().limit();
+  if (recovered_end_ && log_->end().value - recovered_end_->value > limit) held_.reset();
+  log_->drop_to_size(limit, std::min(checkpoint_, held_.value_or(checkpoint_)));
+  make_way_for_data();
   if (pool_->has_room()) return;
   // The disk is full, so the log shrinks. Unreachable peers then catch up from the rows instead.
   const uint64_t kept = log_->kept_bytes();
@@ -408,7 +449,10 @@ Events LoggedStore::poll() {
     drop_log();
   }
   disk_full_ = !pool_->has_room() || !checkpointer_->has_reserve();
-  if (!pool_->has_room()) drop_log();
+  if (!pool_->has_room())
+    drop_log();
+  else if (pool_->take_disk_news() || has_data_lacked_space_)
+    make_way_for_data();
   const bool has_throttled = throttles();
   const uint64_t steps_behind = disk_full_ ? 0 : checkpointer_->steps_behind();
   steps_waited_ = disk_full_ ? 0 : checkpointer_->steps_waited();
@@ -429,6 +473,7 @@ Events LoggedStore::poll() {
 Usage LoggedStore::usage() const {
   Usage usage;
   usage.log_bytes = log_->kept_bytes();
+  usage.log_bytes_max = log_budget().allowed(has_data_reserve());
   usage.memtable_bytes = active_.bytes() + (frozen_ ? frozen_->bytes() : 0) + table_->above_bytes();
   usage.map_bytes = table_->used_bytes();
   usage.records = records_;

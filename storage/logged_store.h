@@ -20,6 +20,7 @@
 namespace atolldb::storage {
 
 class Checkpointer;
+class LogBudget;
 class LogWriter;
 class SegmentPool;
 struct Gap;
@@ -35,6 +36,7 @@ struct LoggedStoreOptions {
   size_t memtable_bytes = 8u << 20;            // the limit for each of the two memtables
   uint64_t log_segment_bytes = 16u << 20;      // at least 64 KiB; a larger record gets a larger file
   uint64_t log_bytes_max = uint64_t{1} << 30;  // kept for streams; what is not checkpointed is kept anyway
+  bool log_follows_disk = false;  // The limit is a fifth of the disk, if that exceeds `log_bytes_max`.
   // Each checkpoint becomes due at a slightly different size. The replicas of a partition get the same
   // writes, and would otherwise all be slow at the same moment.
   bool staggers_checkpoints = false;
@@ -62,7 +64,7 @@ class LoggedStore : public Store {
   LogPosition log_end() const override;
   uint64_t log_segment_bytes() const override { return options_.log_segment_bytes; }
   void release_log(LogPosition keep_from) override;
-  void hold_log(std::optional<LogPosition> /*from*/) override {}
+  void hold_log(std::optional<LogPosition> from) override;
   void want_checkpoint() override { request_checkpoint(); }
   bool wants_checkpoint() const override;
   bool begin_checkpoint(std::vector<Batch::Change>&& meta,
@@ -119,6 +121,9 @@ class LoggedStore : public Store {
             Detail detail = Detail::rows, RowKeyTest is_unneeded = nullptr);
   void close(const Gap& gap, Table::Part part);
   void drop_log();
+  void make_way_for_data();
+  bool has_data_reserve() const;
+  LogBudget log_budget() const;
   bool may_be_damaged(BytesView from, BytesView to) const;
   bool filled(size_t part, size_t parts) const;
   bool is_portion_used() const;
@@ -150,7 +155,13 @@ class LoggedStore : public Store {
   std::shared_ptr<MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;
-  bool disk_full_ = false;  // as of the last poll()
+  std::optional<LogPosition> held_;
+  // Until the first hold_log(), this is the end of the recovered log. That log is held until the records
+  // behind it exceed the limit on their own.
+  std::optional<LogPosition> recovered_end_;
+  std::atomic<bool> is_log_long_{false};
+  std::atomic<bool> has_data_lacked_space_{false};  // since the log has last made way
+  bool disk_full_ = false;                          // as of the last poll()
   mutable std::atomic<bool> may_have_failed_{true};
   bool damaged_ = false;
   std::vector<Batch::Range> rows_damaged_;

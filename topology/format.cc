@@ -22,7 +22,10 @@ void write_head(std::ostream& out, const Topology& t) {
       << "strict_disks = " << (t.strict_disks ? "true" : "false") << "\n\n"
       << "[defaults]\n"
       << "durability = \"" << (t.durability == Durability::strict ? "strict" : "periodic") << "\"\n"
-      << "outbox_bytes_max = " << t.outbox_bytes_max << "\n"
+      << "outbox_bytes_max = " << t.outbox_bytes_max
+      << (t.outbox_bytes_max == kOutboxBytesByDisk
+              ? "  # This value means a fifth of the disk, and at least 1 GiB.\n"
+              : "\n")
       << "memtable_bytes = " << t.memtable_bytes << "\n";
   if (t.feed_hours != 0) out << "feed_hours = " << t.feed_hours << "\n";
   if (t.feed_bytes_max != kFeedBytesDefault) out << "feed_bytes_max = " << t.feed_bytes_max << "\n";

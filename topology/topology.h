@@ -13,6 +13,9 @@
 
 namespace atolldb::topology {
 
+// This default of `outbox_bytes_max` stands for a fifth of a node's file system, and at least this size.
+inline constexpr uint64_t kOutboxBytesByDisk = uint64_t{1} << 30;
+
 enum class Durability : uint8_t { strict, periodic };
 
 struct Address {
@@ -84,7 +87,7 @@ struct Topology {
   // All nodes read this data format from the cluster's start, or it is 0. The value is a part of `digest`, so
   // it cannot be added later, and programs that do not know it cannot join.
   uint8_t first_format = 0;
-  uint64_t outbox_bytes_max = uint64_t{1} << 30;
+  uint64_t outbox_bytes_max = kOutboxBytesByDisk;
   uint64_t memtable_bytes = uint64_t{32} << 20;  // the size of each of the two memtables
   std::vector<Region> regions;                   // index = RegionId
   std::vector<Node> nodes;                       // sorted by number

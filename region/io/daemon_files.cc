@@ -159,6 +159,7 @@ Refusal open_store(const DaemonOptions& options, Daemon& daemon) {
   store.defers_reserve = std::getenv("ATOLL_DEV_NODE") != nullptr;  // `atoll dev` sets this variable.
   // Unreachable nodes and regions catch up from the log, so it is as large as the replication backlog.
   store.log_bytes_max = daemon.topology.outbox_bytes_max;
+  store.log_follows_disk = daemon.topology.outbox_bytes_max == topology::kOutboxBytesByDisk;
   auto opened = storage::DiskStore::open(store);
   if (!opened) return {{ExitCode::data_directory, opened.error().message}};
   daemon.store = std::move(*opened);

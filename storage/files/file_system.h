@@ -53,6 +53,11 @@ class File {
   std::string path_;
 };
 
+struct DiskSpace {
+  uint64_t total_bytes = 0;  // 0 if the file system does not report a size
+  uint64_t free_bytes = 0;
+};
+
 class FileSystem {
  public:
   virtual ~FileSystem() = default;
@@ -64,6 +69,8 @@ class FileSystem {
   // The names in a directory, in order.
   virtual Result<std::vector<std::string>> list(const std::string& directory) = 0;
   virtual Status sync_directory(const std::string& directory) = 0;
+  // Measures the file system that holds the directory. The call can block on a disk that hangs.
+  virtual Result<DiskSpace> space(const std::string& directory) = 0;
 };
 
 }  // namespace atolldb::storage

@@ -150,6 +150,12 @@ Result<std::vector<std::string>> PosixFiles::list(const std::string& directory) 
 
 Status PosixFiles::sync_directory(const std::string& directory) { return storage::sync_directory(directory); }
 
+Result<DiskSpace> PosixFiles::space(const std::string& directory) {
+  struct statvfs info {};
+  if (::statvfs(directory.c_str(), &info) != 0) return system_error("statvfs " + directory, errno);
+  return DiskSpace{uint64_t{info.f_blocks} * info.f_frsize, uint64_t{info.f_bavail} * info.f_frsize};
+}
+
 Status sync_directory(const std::string& path) {
   const auto directory = PosixFile::open(path, O_RDONLY | O_DIRECTORY);
   if (!directory) return directory.error();

@@ -41,6 +41,7 @@ class PosixFiles final : public FileSystem {
   Status remove(const std::string& path) override;
   Result<std::vector<std::string>> list(const std::string& directory) override;
   Status sync_directory(const std::string& directory) override;
+  Result<DiskSpace> space(const std::string& directory) override;
 
  private:
   const DiskFaults* const faults_;

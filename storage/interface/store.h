@@ -243,7 +243,8 @@ class Store {
   // Segments whose records are all below `keep_from` may go once checkpointed.
   virtual void release_log(LogPosition keep_from) = 0;
   // A sync needs the log from this position on. That part outlasts the log's size limit, but not a lack of
-  // disk space. Each call replaces the previous one. Until the first call, the whole log is held.
+  // disk space. Each call replaces the previous one. Until the first call, the log that recover() has found
+  // is held, unless the records behind it exceed the limit on their own.
   virtual void hold_log(std::optional<LogPosition> from) = 0;
 
   // True when the active memtable is full enough that a checkpoint should begin. begin_checkpoint freezes it

@@ -39,6 +39,8 @@ class Recovery {
   Status write_marker(uint64_t incarnation, uint64_t seen_end);
   Status erase_discarded();
   Status keep_unproven_tail();
+  Status sync_last();
+  static Status cut_unused_end(Segment& segment);
   void discard_from(size_t index);
 
   FileSystem& files_;
@@ -84,6 +86,7 @@ Status Recovery::add_file(const std::string& path) {
   block.resize(*got);
   SegmentHeader header;
   SegmentFile segment{std::move(*file), *size};
+  segment.close();
   switch (decode_segment_header(block, header)) {
     case HeaderFound::newer_version:
       return {Errc::version, path + " was written by a newer version of the log format than " +
@@ -159,8 +162,10 @@ bool Recovery::may_skip(const Segment& segment, const SegmentHeader& next) const
 }
 
 Status Recovery::read_segment(Segment& segment, uint64_t limit) {
+  if (Status opened = segment.segment.open(files_); !opened) return opened;
   bytes_.resize(segment.segment.bytes);
   const Result<size_t> got = segment.segment.file->read_at(bytes_.data(), bytes_.size(), 0);
+  segment.segment.close();
   if (!got) return got.error();
   bytes_.resize(*got);
   const SegmentHeader& header = segment.header;
@@ -217,25 +222,37 @@ Status Recovery::keep_unproven_tail() {
   return last.segment.file->write_at(BytesView(bytes_).substr(offset, last.end - from), offset);
 }
 
+// Every other segment was synced before its successor was begun.
+Status Recovery::sync_last() {
+  SegmentFile& last = log_.kept.back()->segment;
+  Status done = last.open(files_);
+  if (done) done = keep_unproven_tail();
+  if (done) done = last.file->sync_data();
+  return done;
+}
+
+// Each process writes segments of its own, so the unused rest of the last one goes back to the disk.
+Status Recovery::cut_unused_end(Segment& segment) {
+  const uint64_t used =
+      round_up(kSegmentHeaderBytes + (segment.end - segment.header.begin), kSegmentHeaderBytes);
+  if (used >= segment.segment.bytes) return ok();
+  if (Status cut = segment.segment.file->truncate(used); !cut) return cut;
+  segment.segment.bytes = used;
+  return segment.segment.file->sync_all();
+}
+
 Status Recovery::make_durable(uint64_t incarnation) {
   const uint64_t seen_end = std::max({seen_end_, log_.end, checkpoint_});
-  if (!log_.kept.empty()) {
-    if (Status kept = keep_unproven_tail(); !kept) return kept;
-    for (const auto& segment : log_.kept)
-      if (Status synced = segment->segment.file->sync_data(); !synced) return synced;
-  }
+  Segment* const last = log_.kept.empty() ? nullptr : log_.kept.back().get();
+  if (last != nullptr)
+    if (Status synced = sync_last(); !synced) return synced;
   if (new_damage_) {
     if (Status marked = write_marker(incarnation, seen_end); !marked) return marked;
     if (Status erased = erase_discarded(); !erased) return erased;
   }
-  // Each process writes segments of its own; the unused rest of the last one goes back to the disk.
-  for (const auto& segment : log_.kept) {
-    const uint64_t used =
-        round_up(kSegmentHeaderBytes + (segment->end - segment->header.begin), kSegmentHeaderBytes);
-    if (used >= segment->segment.bytes) continue;
-    if (Status cut = segment->segment.file->truncate(used); !cut) return cut;
-    if (Status synced = segment->segment.file->sync_all(); !synced) return synced;
-    segment->segment.bytes = used;
+  if (last != nullptr) {
+    if (Status cut = cut_unused_end(*last); !cut) return cut;
+    last->segment.close();
   }
   return files_.sync_directory(directory_);
 }
@@ -243,9 +260,11 @@ Status Recovery::make_durable(uint64_t incarnation) {
 // What lies behind damage must not come back, once positions have gone on elsewhere: a power cut would bring
 // back a header that was only overwritten. The marker stands first, or a crash here would hide the damage.
 Status Recovery::erase_discarded() {
-  for (const SegmentFile& segment : log_.unused) {
+  for (SegmentFile& segment : log_.unused) {
+    if (Status opened = segment.open(files_); !opened) return opened;
     if (Status erased = segment.file->write_at(Bytes(kSegmentHeaderBytes, '\0'), 0); !erased) return erased;
     if (Status synced = segment.file->sync_all(); !synced) return synced;
+    segment.close();
   }
   return ok();
 }
@@ -261,6 +280,7 @@ Status Recovery::write_marker(uint64_t incarnation, uint64_t seen_end) {
   log_.end = header.begin;
   log_.kept.push_back(std::make_shared<Segment>(
       Segment{SegmentFile{std::move(*file), kSegmentHeaderBytes}, header, header.begin}));
+  log_.kept.back()->segment.close();
   return ok();
 }
 

@@ -13,7 +13,7 @@
 namespace atolldb::storage {
 
 struct RecoveredLog {
-  std::deque<std::shared_ptr<Segment>> kept;  // synced, in order
+  std::deque<std::shared_ptr<Segment>> kept;  // synced, in order, and closed
   uint64_t end = 0;                           // where the next record goes
   bool damaged = false;
   std::vector<SegmentFile> unused;  // for the pool, after everything else is done

@@ -12,6 +12,7 @@ namespace {
 constexpr Duration kPeriod = Duration::millis(100);
 constexpr size_t kReadAhead = 1024;  // most records, in one call
 constexpr size_t kToldAtOnce = 32;   // records: a thread needs longer to wake up than they to be put there
+constexpr size_t kOpenSegments = 64, kReopenedSegments = 16;
 
 Error not_kept(LogPosition at) {
   return {Errc::not_found, "log position " + std::to_string(at.value) + " is not kept"};
@@ -23,8 +24,9 @@ Error not_a_record(LogPosition at) {
 }  // namespace
 
 LogWriter::LogWriter(const Options& options, std::deque<std::shared_ptr<Segment>> kept, uint64_t begin,
-                     uint64_t next_sequence, SegmentPool& pool, Hooks hooks)
+                     uint64_t next_sequence, FileSystem& files, SegmentPool& pool, Hooks hooks)
     : options_(options),
+      files_(files),
       pool_(pool),
       hooks_(std::move(hooks)),
       start_(begin),
@@ -38,6 +40,7 @@ LogWriter::LogWriter(const Options& options, std::deque<std::shared_ptr<Segment>
       durable_(begin) {
   waiting_.start(begin);
   writing_.start(begin);
+  for (const auto& segment : kept_) kept_bytes_ += segment->segment.bytes;
 }
 
 bool LogWriter::has_room() const {
@@ -121,8 +124,29 @@ LogPosition LogWriter::begin() const {
   return {end_};
 }
 
+// Requires: mutex_ is held.
+const Segment* LogWriter::find_segment(LogPosition at) const {
+  const auto found =
+      std::ranges::upper_bound(kept_, at.value, {}, [](const auto& segment) { return segment->end; });
+  return found == kept_.end() || at.value < (*found)->header.begin ? nullptr : found->get();
+}
+
+Result<const File*> LogWriter::file_of(const Segment& segment) const {
+  if (segment.segment.file) return segment.segment.file.get();
+  if (const auto found = std::ranges::find(reopened_, &segment, &Reopened::segment);
+      found != reopened_.end()) {
+    std::rotate(found, found + 1, reopened_.end());
+  } else {
+    if (reopened_.size() == kReopenedSegments) reopened_.erase(reopened_.begin());
+    Result<std::unique_ptr<File>> file = files_.open(segment.segment.path());
+    if (!file) return file.error();
+    reopened_.push_back({&segment, std::move(*file)});
+  }
+  return reopened_.back().file.get();
+}
+
 Result<Bytes> LogWriter::read(LogPosition at) const {
-  std::shared_ptr<Segment> segment;
+  const Segment* segment = nullptr;
   {
     const std::lock_guard lock(mutex_);
     if (at.value >= end_) return not_kept(at);
@@ -131,13 +155,14 @@ Result<Bytes> LogWriter::read(LogPosition at) const {
       const auto record = group->find(at);
       return record ? Result<Bytes>(Bytes(*record)) : not_a_record(at);
     }
-    for (const auto& kept : kept_)
-      if (at.value >= kept->header.begin && at.value < kept->end) segment = kept;
+    segment = find_segment(at);
   }
   if (!segment) return not_kept(at);
   const uint64_t offset = kSegmentHeaderBytes + (at.value - segment->header.begin);
   Bytes bytes(kReadAhead, '\0');
-  const File& file = *segment->segment.file;
+  const Result<const File*> opened = file_of(*segment);
+  if (!opened) return opened.error();
+  const File& file = **opened;
   const Result<size_t> got = file.read_at(bytes.data(), bytes.size(), offset);
   if (!got) return got.error();
   bytes.resize(*got);
@@ -157,39 +182,45 @@ Result<Bytes> LogWriter::read(LogPosition at) const {
 
 std::optional<LogPlace> LogWriter::locate(LogPosition at) const {
   const std::lock_guard lock(mutex_);
-  const auto found =
-      std::ranges::upper_bound(kept_, at.value, {}, [](const auto& segment) { return segment->end; });
-  if (found == kept_.end() || at.value < (*found)->header.begin) return std::nullopt;
-  const Segment& segment = **found;
-  return LogPlace{segment.segment.file->path(), kSegmentHeaderBytes + (at.value - segment.header.begin), at,
-                  segment.header.incarnation};
+  const Segment* segment = find_segment(at);
+  if (segment == nullptr) return std::nullopt;
+  return LogPlace{segment->segment.path(), kSegmentHeaderBytes + (at.value - segment->header.begin), at,
+                  segment->header.incarnation};
 }
 
 void LogWriter::drop_below(LogPosition position) { drop_to_size(0, position); }
 
-void LogWriter::drop_to_size(uint64_t bytes, LogPosition limit) {
-  const uint64_t kept_now = kept_bytes();
+void LogWriter::drop_to_size(uint64_t bytes, LogPosition limit, Dropped fate) {
   std::vector<std::shared_ptr<Segment>> dropped;
   {
     const std::lock_guard lock(mutex_);
-    uint64_t left = kept_now;
     // One that was synced always stays: with the first sync of the next one outstanding, a power cut could
     // otherwise leave no log at all.
-    while (kept_.size() > 1 && left > bytes && kept_.front()->end <= limit.value &&
+    while (kept_.size() > 1 && kept_bytes_ > bytes && kept_.front()->end <= limit.value &&
            kept_[1]->header.previous_end <= limit.value && kept_[1]->header.begin < synced_) {
-      left -= kept_.front()->segment.bytes;
+      kept_bytes_ -= kept_.front()->segment.bytes;
       dropped.push_back(std::move(kept_.front()));
       kept_.pop_front();
     }
   }
-  for (const auto& segment : dropped) pool_.give_back(std::move(segment->segment));
+  for (const auto& segment : dropped) {
+    std::erase_if(reopened_, [&](const Reopened& open) { return open.segment == segment.get(); });
+    segment->segment.is_reusable = fate == Dropped::reusable;
+    pool_.give_back(std::move(segment->segment));
+  }
+  close_old_files();
+}
+
+void LogWriter::close_old_files() {
+  const std::lock_guard lock(mutex_);
+  for (size_t i = kept_.size() - std::min(kept_.size(), kOpenSegments); i > 0 && kept_[i - 1]->segment.file;
+       --i)
+    kept_[i - 1]->segment.close();
 }
 
 uint64_t LogWriter::kept_bytes() const {
   const std::lock_guard lock(mutex_);
-  uint64_t bytes = 0;
-  for (const auto& segment : kept_) bytes += segment->segment.bytes;
-  return bytes;
+  return kept_bytes_;
 }
 
 std::optional<Error> LogWriter::failed() const {
@@ -322,6 +353,7 @@ Status LogWriter::begin_segment(SegmentFile&& segment) {
   }
   const std::lock_guard lock(mutex_);
   current_ = begun;
+  kept_bytes_ += begun->segment.bytes;
   kept_.push_back(std::move(begun));
   return ok();
 }

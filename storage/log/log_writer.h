@@ -45,7 +45,7 @@ class LogWriter final : public Worker {
   // Continues behind `kept`, whose records are all synced. `begin` is where the next record goes: the end of
   // the last kept segment, or further after damage.
   LogWriter(const Options& options, std::deque<std::shared_ptr<Segment>> kept, uint64_t begin,
-            uint64_t next_sequence, SegmentPool& pool, Hooks hooks);
+            uint64_t next_sequence, FileSystem& files, SegmentPool& pool, Hooks hooks);
 
   // -- the protocol thread
   bool has_room() const;  // whether more records may be queued
@@ -71,7 +71,9 @@ class LogWriter final : public Worker {
   // Gives segments that end at or below `position` back to the pool; the newest stays.
   void drop_below(LogPosition position);
   // Drops the oldest segments until at most `bytes` are kept, but no segment that ends above `limit`.
-  void drop_to_size(uint64_t bytes, LogPosition limit);
+  // Also closes the files of all but the newest segments.
+  enum class Dropped : unsigned char { reusable, deleted };
+  void drop_to_size(uint64_t bytes, LogPosition limit, Dropped fate = Dropped::reusable);
   uint64_t kept_bytes() const;
   uint64_t syncs() const { return syncs_.load(std::memory_order_relaxed); }
 
@@ -92,6 +94,14 @@ class LogWriter final : public Worker {
  private:
   enum class Part : unsigned char { nothing, written, segment_full, failed };
 
+  struct Reopened {
+    const Segment* segment;
+    std::unique_ptr<File> file;
+  };
+
+  const Segment* find_segment(LogPosition at) const;
+  Result<const File*> file_of(const Segment& segment) const;
+  void close_old_files();
   Part write_part(Instant now);
   uint64_t room() const;
   uint64_t capacity() const;
@@ -102,6 +112,7 @@ class LogWriter final : public Worker {
   void fail(const Error& error);
 
   const Options options_;
+  FileSystem& files_;
   SegmentPool& pool_;
   const Hooks hooks_;
   const uint64_t start_;  // everything from here on is in segments of this process
@@ -117,8 +128,9 @@ class LogWriter final : public Worker {
 
   // Only the protocol thread uses these members.
   uint64_t end_;
-  uint64_t told_;                       // The worker has been notified of the records below this.
-  std::optional<SegmentFile> secured_;  // for the large record of the next append()
+  uint64_t told_;                           // The worker has been notified of the records below this.
+  std::optional<SegmentFile> secured_;      // for the large record of the next append()
+  mutable std::vector<Reopened> reopened_;  // closed segments that were read recently, the latest last
 
   mutable std::mutex mutex_;
   LogGroup waiting_, writing_;  // swapped and emptied under the lock; what is being written does not change
@@ -126,7 +138,9 @@ class LogWriter final : public Worker {
   // The waiting group is written only if it begins below this position. Only the protocol thread changes it.
   uint64_t due_;
   bool stopping_ = false;
+  // Only the protocol thread removes segments and closes their files. The closed segments are the oldest.
   std::deque<std::shared_ptr<Segment>> kept_;
+  uint64_t kept_bytes_ = 0;
   uint64_t synced_;
   std::optional<Error> failed_;
   std::atomic<bool> broken_{false};  // lets every write check for failed_ without the lock

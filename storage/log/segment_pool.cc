@@ -9,6 +9,7 @@ namespace atolldb::storage {
 namespace {
 
 constexpr Instant kAtOnce{INT64_MIN};
+constexpr Duration kMeasureEvery = Duration::seconds(1);
 
 }  // namespace
 
@@ -18,8 +19,24 @@ std::string segment_path(const std::string& directory, uint64_t slot) {
   return directory + name;
 }
 
+Status SegmentFile::open(FileSystem& files) {
+  if (file) return ok();
+  Result<std::unique_ptr<File>> opened = files.open(closed_path);
+  if (!opened) return opened.error();
+  file = std::move(*opened);
+  return ok();
+}
+
+void SegmentFile::close() {
+  if (!file) return;
+  closed_path = file->path();
+  file.reset();
+}
+
 SegmentPool::SegmentPool(const Options& options, FileSystem& files, uint64_t next_slot, Hooks hooks)
-    : options_(options), files_(files), hooks_(std::move(hooks)), next_slot_(next_slot) {}
+    : options_(options), files_(files), hooks_(std::move(hooks)), next_slot_(next_slot) {
+  if (const Result<DiskSpace> measured = files_.space(options_.directory)) disk_ = *measured;
+}
 
 std::optional<SegmentFile> SegmentPool::take(uint64_t bytes) {
   std::optional<SegmentFile> taken;
@@ -30,6 +47,7 @@ std::optional<SegmentFile> SegmentPool::take(uint64_t bytes) {
     if (found != ready_.end()) {
       taken = std::move(*found);
       ready_.erase(found);
+      is_disk_stale_ = true;
       large_wanted_ = 0;
     } else if (bytes > options_.segment_bytes) {
       large_wanted_ = bytes;
@@ -52,11 +70,12 @@ Result<SegmentFile> SegmentPool::allocate(uint64_t bytes) {
     return taken;
   }
   const std::string path = segment_path(options_.directory, next_slot_++);
+  is_disk_stale_ = true;
   lock.unlock();
   Result<std::unique_ptr<File>> file = files_.create(path);
   if (!file) return file.error();
   if (const Status allocated = (*file)->allocate(bytes); !allocated) {
-    discard(**file);
+    discard(path);
     return allocated.error();
   }
   return SegmentFile{std::move(*file), bytes, false};
@@ -86,6 +105,7 @@ void SegmentPool::give_back(SegmentFile&& segment) {
   {
     const std::lock_guard lock(mutex_);
     if (is_usual(segment)) ++coming_;
+    releasing_bytes_ += segment.bytes;
     returned_.push_back(std::move(segment));
   }
   hooks_.wake();
@@ -107,6 +127,40 @@ bool SegmentPool::has_room() const {
   return !full();
 }
 
+DiskSpace SegmentPool::disk_space() const {
+  const std::lock_guard lock(mutex_);
+  return {disk_.total_bytes, disk_.free_bytes + releasing_bytes_};
+}
+
+bool SegmentPool::is_releasing() const {
+  const std::lock_guard lock(mutex_);
+  return releasing_bytes_ > 0;
+}
+
+void SegmentPool::watch_disk(bool watches) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(watches_disk_, watches) || !watches) return;
+  }
+  hooks_.wake();
+}
+
+// If the measurement fails, the previous one stays valid. Requires: mutex_ is not held.
+void SegmentPool::measure(Instant now) {
+  const Result<DiskSpace> measured = files_.space(options_.directory);
+  {
+    const std::lock_guard lock(mutex_);
+    measure_at_ = now + kMeasureEvery;
+    if (!measured) return;
+    const DiskSpace before = std::exchange(disk_, *measured);
+    has_disk_news_ = true;
+    const uint64_t unit = options_.segment_bytes;
+    const bool has_shrunk = disk_.free_bytes / unit < before.free_bytes / unit;
+    if (!watches_disk_ || (!has_shrunk && disk_.total_bytes == before.total_bytes)) return;
+  }
+  hooks_.notify();
+}
+
 std::optional<Error> SegmentPool::failed() const {
   if (!broken_) return std::nullopt;
   const std::lock_guard lock(mutex_);
@@ -126,7 +180,8 @@ bool SegmentPool::ended() const {
 Instant SegmentPool::wake_at() const {
   const std::lock_guard lock(mutex_);
   // A retry that begin() would decline must not be announced, or the worker would spin.
-  return short_ && wanted() ? retry_at_ : Instant::never();
+  return std::min(short_ && wanted() ? retry_at_ : Instant::never(),
+                  watches_disk_ ? measure_at_ : Instant::never());
 }
 
 bool SegmentPool::wanted() const {
@@ -138,6 +193,11 @@ bool SegmentPool::wanted() const {
 
 bool SegmentPool::begin(Instant now) {
   std::unique_lock lock(mutex_);
+  if (std::exchange(is_disk_stale_, false) || (watches_disk_ && now >= measure_at_)) {
+    lock.unlock();
+    measure(now);
+    lock.lock();
+  }
   if (failed_) return false;
   if (!returned_.empty()) {
     recycling_ = std::move(returned_.front());
@@ -161,14 +221,16 @@ void SegmentPool::complete(Instant now) {
     recycle(std::move(*std::exchange(recycling_, std::nullopt)));
     return;
   }
-  finish(prepare(), now);
+  Result<SegmentFile> made = prepare();
+  measure(now);
+  finish(std::move(made), now);
 }
 
 Result<SegmentFile> SegmentPool::prepare() {
   SegmentFile segment{std::move(preparing_), preparing_bytes_, false};
   const Status made = fill(segment);
   if (made) return segment;
-  discard(*segment.file);
+  discard(segment.path());
   return made.error();
 }
 
@@ -190,8 +252,8 @@ void SegmentPool::finish(Result<SegmentFile>&& made, Instant now) {
 }
 
 // What cannot be removed now is found unused at the next start.
-void SegmentPool::discard(const File& file) {
-  [[maybe_unused]] const Status removed = files_.remove(file.path());
+void SegmentPool::discard(const std::string& path) {
+  [[maybe_unused]] const Status removed = files_.remove(path);
 }
 
 // Only segments of the usual size are kept; the others were made for one large record, or cut short at a
@@ -205,11 +267,18 @@ void SegmentPool::recycle(SegmentFile&& segment) {
   }
   // The header goes first. If a crash keeps the old one, recovery finds records that are older than the
   // checkpoint and continue nothing.
-  if (keep && !segment.file->write_at(Bytes(kSegmentHeaderBytes, '\0'), 0)) keep = false;
-  if (!keep) discard(*segment.file);
+  keep = keep && segment.open(files_) && segment.file->write_at(Bytes(kSegmentHeaderBytes, '\0'), 0);
+  if (!keep) {
+    segment.close();  // An open file would keep its space.
+    discard(segment.path());
+  }
   {
     const std::lock_guard lock(mutex_);
     if (usual) --coming_;
+    releasing_bytes_ -= segment.bytes;
+    // Some file systems report a deleted file's space late. Measuring now would make the log shrink again.
+    if (!keep) disk_.free_bytes += segment.bytes;
+    has_disk_news_ = true;
     retry_at_ = kAtOnce;  // there is more space than before
     if (!keep) return;
     made_one_ = true;

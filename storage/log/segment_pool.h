@@ -4,6 +4,7 @@
 // nothing is lost yet, and not in the middle of a record.
 //
 // The pool's worker creates and recycles segments. The log writer takes them, and the loop returns them.
+// The worker also measures the disk's free space, because that can block.
 
 #include <atomic>
 #include <deque>
@@ -23,8 +24,15 @@ inline constexpr Duration kFullRetry = Duration::millis(200);
 // Holds a segment's file. LogWriter defines its content.
 struct SegmentFile {
   std::unique_ptr<File> file;
-  uint64_t bytes = 0;  // the file's size, including the header block
-  bool filled = true;  // false: its space is allocated, and SegmentPool::fill() is still to come
+  uint64_t bytes = 0;       // the file's size, including the header block
+  bool filled = true;       // false: its space is allocated, and SegmentPool::fill() is still to come
+  bool is_reusable = true;  // false: the pool deletes the file, because the data needs its space
+  std::string closed_path = {};
+
+  // A long log has more segments than a process has descriptors, so `file` is null in old segments.
+  const std::string& path() const { return file ? file->path() : closed_path; }
+  Status open(FileSystem& files);
+  void close();
 };
 
 // Returns the path of a slot's file. The name says nothing about the file's position in the log.
@@ -39,8 +47,9 @@ class SegmentPool final : public Worker {
     size_t spares_kept = 4;  // Returned segments are reused up to this number of spares.
   };
   struct Hooks {
-    std::function<void()> wake;    // wakes the worker
-    std::function<void()> notify;  // signals a new spare, or a change of has_room() or failed()
+    std::function<void()> wake;  // wakes the worker
+    std::function<void()>
+        notify;  // signals a new spare, or a change of has_room(), failed() or a watched disk
   };
   // New files are numbered from `next_slot`, which no file in the directory may use yet.
   SegmentPool(const Options& options, FileSystem& files, uint64_t next_slot, Hooks hooks);
@@ -63,6 +72,17 @@ class SegmentPool final : public Worker {
   // Returns false if no spare is left and the disk is too full to create one, which is retried every 200 ms.
   // The rest of the current segment is the log's reserve.
   bool has_room() const;
+  // Returns the last measurement, and counts the returned segments as free. The disk is measured after each
+  // segment that is taken or created.
+  DiskSpace disk_space() const;
+  // Returns whether disk_space() has changed since the last call.
+  bool take_disk_news() {
+    return has_disk_news_.load(std::memory_order_relaxed) && has_disk_news_.exchange(false);
+  }
+  // Returns whether returned segments still wait to be recycled or deleted.
+  bool is_releasing() const;
+  // A watched disk is also measured once a second, and `notify` reports a loss of free space.
+  void watch_disk(bool watches);
   // Returns any error other than a full disk. The node must then stop.
   std::optional<Error> failed() const;
   void stop() override;
@@ -77,10 +97,11 @@ class SegmentPool final : public Worker {
   bool wanted() const;
   bool full() const { return short_ && (ready_.empty() || large_wanted_ > 0); }
   bool is_usual(const SegmentFile& segment) const {
-    return segment.filled && segment.bytes == options_.segment_bytes;
+    return segment.filled && segment.is_reusable && segment.bytes == options_.segment_bytes;
   }
   void recycle(SegmentFile&& segment);
-  void discard(const File& file);
+  void discard(const std::string& path);
+  void measure(Instant now);
   Result<SegmentFile> prepare();
   void finish(Result<SegmentFile>&& made, Instant now);
 
@@ -99,6 +120,11 @@ class SegmentPool final : public Worker {
   size_t coming_ = 0;          // the number of returned segments of the usual size that are not ready yet
   uint64_t large_wanted_ = 0;  // bytes of a segment larger than usual that somebody waits for
   uint64_t next_slot_;
+  DiskSpace disk_;
+  uint64_t releasing_bytes_ = 0;  // of the returned segments that are not recycled or deleted yet
+  Instant measure_at_{0};         // applies while the disk is watched
+  bool watches_disk_ = false, is_disk_stale_ = false;
+  std::atomic<bool> has_disk_news_{true};
   Instant retry_at_{INT64_MIN};
   bool short_ = false;  // the disk had no space for a segment
   bool stopped_ = false, made_one_ = false;

@@ -208,7 +208,7 @@ std::vector<Bytes> VirtualDisk::meta_keys() const {
 class VirtualFile final : public File {
  public:
   VirtualFile(const std::string& path, VirtualDisk& disk, uint64_t inode)
-      : File(path), disk_(disk), inode_(inode) {}
+      : File(path), disk_(disk), inode_(inode), handle_(disk.handles_.token) {}
 
   Status write_at(BytesView bytes, uint64_t offset) override;
   Result<size_t> read_at(char* into, size_t size, uint64_t offset) const override;
@@ -233,6 +233,7 @@ class VirtualFile final : public File {
 
   VirtualDisk& disk_;
   const uint64_t inode_;
+  const std::shared_ptr<char> handle_;
 };
 
 Status VirtualFile::write_at(BytesView bytes, uint64_t offset) {
@@ -359,6 +360,12 @@ Status VirtualFiles::sync_directory(const std::string& directory) {
   disk_.unsynced_names_.clear();
   disk_.forget_unnamed();
   return ok();
+}
+
+Result<DiskSpace> VirtualFiles::space(const std::string&) {
+  if (disk_.capacity_bytes == UINT64_MAX) return DiskSpace{};
+  return DiskSpace{disk_.capacity_bytes,
+                   disk_.capacity_bytes - std::min(disk_.capacity_bytes, disk_.used_bytes())};
 }
 
 // -- the table

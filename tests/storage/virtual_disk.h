@@ -63,6 +63,7 @@ class VirtualDisk {
   // -- what is on it
   uint64_t used_bytes() const { return file_bytes_ + table_space_; }
   bool has_unsynced() const;
+  size_t open_files() const { return static_cast<size_t>(handles_.token.use_count()) - 1; }
   std::vector<std::pair<std::string, uint64_t>> files() const;  // with how much of each was written
   std::vector<Bytes> row_keys() const;
   std::vector<Bytes> meta_keys() const;
@@ -99,6 +100,13 @@ class VirtualDisk {
     bool damaged = false;
   };
   using Rows = std::map<Bytes, Row, std::less<>>;
+  // Each open file shares the token. A copy of the disk has no open files.
+  struct Handles {
+    Handles() = default;
+    Handles(const Handles&) {}
+    Handles& operator=(const Handles&) { return *this; }  // NOLINT(cert-oop54-cpp)
+    std::shared_ptr<char> token = std::make_shared<char>();
+  };
 
   static Bytes sector(const Inode& inode, uint64_t index);
   static void set_sector(Inode& inode, uint64_t index, BytesView bytes);
@@ -124,6 +132,7 @@ class VirtualDisk {
   std::vector<Batch::Range> rows_damaged_;
   LogPosition checkpoint_;
   Activity activity_;
+  Handles handles_;
 };
 
 // The disk as files. Errc::io for a file that was removed: whoever holds one of those has a bug.
@@ -135,6 +144,7 @@ class VirtualFiles final : public FileSystem {
   Status remove(const std::string& path) override;
   Result<std::vector<std::string>> list(const std::string& directory) override;
   Status sync_directory(const std::string& directory) override;
+  Result<DiskSpace> space(const std::string& directory) override;
 
  private:
   VirtualDisk& disk_;
