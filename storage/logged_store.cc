@@ -95,10 +95,7 @@ void LoggedStore::start(RecoveredLog&& found) {
   checkpointer_ = std::make_unique<Checkpointer>(
       *log_, *table_, options_.memtable_bytes,
       Checkpointer::Hooks{[this] { wake(Job::checkpoint); }, [this] { report_news(); },
-                          [this] {
-                            has_data_lacked_space_ = true;
-                            if (is_log_long_) report_news();
-                          }});
+                          [this] { report_lack_of_space(); }});
   disk_full_ = !checkpointer_->has_reserve();
 }
 
@@ -133,6 +130,13 @@ bool LoggedStore::has_failed() const {
 void LoggedStore::report_news() {
   may_have_failed_ = true;
   notify();
+}
+
+// The checkpointer's thread calls this. Segments that are still being deleted may provide the space.
+void LoggedStore::report_lack_of_space() {
+  if (!is_log_long_ || pool_->is_releasing()) return;
+  has_data_lacked_space_ = true;
+  report_news();
 }
 
 // Returns whether the active memtable has reached the fraction part/parts of its size limit.

@@ -113,6 +113,7 @@ class LoggedStore : public Store {
   // Asks the workers only if one of them has had news since the last call, because every write calls this.
   bool has_failed() const;
   void report_news();
+  void report_lack_of_space();
   // Memtables above a part of the table, the newest first.
   using Above = std::array<const Memtable*, 4>;
   std::span<const Memtable* const> above(Table::Part part, Above& all) const;

@@ -24,7 +24,7 @@ void write_head(std::ostream& out, const Topology& t) {
       << "durability = \"" << (t.durability == Durability::strict ? "strict" : "periodic") << "\"\n"
       << "outbox_bytes_max = " << t.outbox_bytes_max
       << (t.outbox_bytes_max == kOutboxBytesByDisk
-              ? "  # This value means a fifth of the disk, and at least 1 GiB.\n"
+              ? "  # 1073741824 means a fifth of the disk, and at least 1 GiB.\n"
               : "\n")
       << "memtable_bytes = " << t.memtable_bytes << "\n";
   if (t.feed_hours != 0) out << "feed_hours = " << t.feed_hours << "\n";

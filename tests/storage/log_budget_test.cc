@@ -158,7 +158,7 @@ TEST_CASE("log and data: a held log has taken the disk, it makes way and no writ
   CHECK(log.kept() > 13 * kLogMiB);
   CHECK(log.free_bytes() > 5 * kLogMiB);
   CHECK(log.store->usage().log_bytes_max < 15 * kLogMiB);
-  log.write(9 * kLogMiB, true);
+  log.write(10 * kLogMiB, true);
   CHECK(log.free_bytes() < 4 * kLogMiB);
   CHECK(log.kept() >= 8 * kLogMiB - kLogSegment);
 }
