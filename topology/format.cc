@@ -14,7 +14,9 @@
 namespace atolldb::topology {
 namespace {
 
-void write_head(std::ostream& out, const Topology& t) {
+// hash_of() covers the text that has no comments, so that text must stay the same in all versions.
+void write_head(std::ostream& out, const Topology& t, bool has_comments) {
+  const bool explains_limit = has_comments && t.outbox_bytes_max == kOutboxBytesByDisk;
   out << "[cluster]\n"
       << "name = \"" << t.cluster << "\"\n"
       << "seed = \"" << hex_word(t.placement.seed.k0) << hex_word(t.placement.seed.k1) << "\"\n"
@@ -23,9 +25,7 @@ void write_head(std::ostream& out, const Topology& t) {
       << "[defaults]\n"
       << "durability = \"" << (t.durability == Durability::strict ? "strict" : "periodic") << "\"\n"
       << "outbox_bytes_max = " << t.outbox_bytes_max
-      << (t.outbox_bytes_max == kOutboxBytesByDisk
-              ? "  # 1073741824 means a fifth of the disk, and at least 1 GiB.\n"
-              : "\n")
+      << (explains_limit ? "  # 1073741824 means a fifth of the disk, and at least 1 GiB.\n" : "\n")
       << "memtable_bytes = " << t.memtable_bytes << "\n";
   if (t.feed_hours != 0) out << "feed_hours = " << t.feed_hours << "\n";
   if (t.feed_bytes_max != kFeedBytesDefault) out << "feed_bytes_max = " << t.feed_bytes_max << "\n";
@@ -68,7 +68,7 @@ void write_link(std::ostream& out, const Topology& t, const Link& link) {
 
 std::string write(const Topology& topology, bool defaults) {
   std::ostringstream out;
-  write_head(out, topology);
+  write_head(out, topology, !defaults);
   out << format_databases(topology.databases);
   for (const Region& region : topology.regions)
     if (!is_gone(region)) write_region(out, region, defaults);
