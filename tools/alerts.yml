@@ -135,6 +135,14 @@ groups:
       action: 'Start the nodes that are down, or repair the link to their region. After the backlog overflows, those nodes
         need a slower anti-entropy sync. See docs/operations/alerts.md#atolloutboxfull.'
 
+  - alert: AtollRepairStalled
+    expr: atoll_repair_stalled_seconds > 600 or increase(atoll_repair_restarts_total[1d]) > 8
+    labels: {severity: warning}
+    annotations:
+      summary: 'The repair of node {{ $labels.instance }} stands still, or begins again and again'
+      action: 'Run `atoll status`, which names the cause. Until the repair ends, the data has fewer copies. See
+        docs/operations/alerts.md#atollrepairstalled.'
+
   - alert: AtollRowsMended
     expr: increase(atoll_leaves_mended_total[1d]) > 0 or increase(atoll_partitions_lost_total[1d]) > 0
     labels: {severity: warning}

@@ -172,6 +172,27 @@ void add_users(Families& families, const Figures& figures) {
                     static_cast<double>(user.limited[info.limit]));
 }
 
+void add_repair(Families& families, const json& repair) {
+  families.gauge("atoll_repair_partitions", "Partitions that this node is fetching, or has yet to fetch.",
+                 number(repair, "partitions"));
+  families.gauge("atoll_repair_done_bytes", "Bytes that the running repair has fetched.",
+                 number(repair, "bytes_done"));
+  families.gauge("atoll_repair_left_bytes", "Estimated bytes that the running repair has yet to fetch.",
+                 number(repair, "bytes_left"));
+  families.gauge("atoll_repair_bytes_per_second",
+                 "Rate at which the running repair has fetched in the last minute.",
+                 number(repair, "bytes_per_second"));
+  families.gauge("atoll_repair_stalled_seconds",
+                 "Time for which the running repair has neither fetched nor merged.",
+                 number(repair, "stalled_ms") / 1000);
+  families.counter("atoll_repair_resumes_total",
+                   "Interrupted syncs that have continued with their stored chunks.",
+                   number(repair, "resumes"));
+  families.counter("atoll_repair_restarts_total",
+                   "Syncs that have discarded their stored chunks, and begin again.",
+                   number(repair, "restarts"));
+}
+
 void add_regions(Families& families, const json& status, const json& regions) {
   constexpr std::array<std::array<const char*, 3>, 10> kFields{{
       {"lag_entries", "atoll_region_lag_entries",
@@ -416,7 +437,8 @@ void add_node(Families& families, const json& status) {
         "Updates in the replication backlog: some replica or region has not acknowledged them.");
   gauge("outbox_bytes", "atoll_outbox_bytes", "Size of the updates in the replication backlog.");
   gauge("outbox_bytes_max", "atoll_outbox_bytes_max",
-        "Size limit of the replication backlog (outbox_bytes_max in the topology).");
+        "Size to which the replication backlog may grow now, by outbox_bytes_max and the disk.");
+  add_repair(families, status.value("repair", json::object()));
   gauge("copy_waits_open", "atoll_waits",
         "Requests that are waiting for other regions or for further replicas.");
   families.counter("atoll_waits_total", "Finished waits for other regions or for further replicas.",

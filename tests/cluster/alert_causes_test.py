@@ -18,6 +18,7 @@ from cluster import Cluster, insist, main, wait_until
 from continuous_backup_test import FollowerTest
 from installation import CERTIFICATE
 from log_editor import edit_records
+from repair_test import fill, limit_link
 from resp_client import Client
 from small_disk import SmallDisk
 
@@ -117,6 +118,16 @@ class Causes(FollowerTest):
         client = self.connect()
         self.await_alerts("eu-1", "AtollWritesOnlyHere", "AtollRegionLags", "AtollOutboxFull",
                           meanwhile=lambda: pipeline(client, [("SET", os.urandom(8), "v" * 400) for _ in range(30)]))
+
+    def test_the_sender_of_a_long_sync_stops(self):
+        self.watch("eu,us", outbox_bytes_max=1 << 20)
+        limit_link(self.cluster, 4_000_000)
+        self.cluster.kill("us-1")
+        fill(self.cluster.port("eu-1"))
+        self.launch("us-1")
+        wait_until("the sync is long", lambda: self.cluster.status("us-1")["repair"]["bytes_done"] > 4_000_000)
+        self.cluster.kill("eu-1")
+        self.await_alerts("us-1", "AtollRepairStalled")
 
     def test_a_clock_is_wrong(self):
         self.watch(nodes=3)

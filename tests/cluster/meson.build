@@ -101,6 +101,8 @@ test('cluster causes of all alerts', python, args: [files('alert_causes_test.py'
   depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'long', timeout: 1800)
 test('cluster returning node', python, args: [files('returning_node_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster repairs', python, args: [files('repair_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 900)
 test('cluster contexts', python, args: [files('contexts_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster contexts and removals, full size', python, args: [files('contexts_test.py')], env: full_size_environment,

@@ -15,13 +15,14 @@ LOG = "log.txt"  # belongs to the harness, which goes on writing when the disk i
 class SmallDisk:
     """The data directory of a stopped node lies on a small disk from then on."""
 
-    def __init__(self, node_dir):
+    def __init__(self, node_dir, size=DISK_BYTES):
+        self.size = size
         self.at, self.before = node_dir, node_dir + ".before"
 
     def __enter__(self):
         os.rename(self.at, self.before)
         os.mkdir(self.at)
-        mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size={}".format(DISK_BYTES), "tmpfs", self.at],
+        mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size={}".format(self.size), "tmpfs", self.at],
                                  capture_output=True, text=True)
         if mounted.returncode != 0:
             self._return()

@@ -13,6 +13,7 @@ from pathlib import Path
 from backups import pipeline
 from cluster import ATOLL, Cluster, ClusterTest, insist, main, wait_until
 from continuous_backup_test import FollowerTest, now_ms
+from repair_test import are_equal, fill, writing
 from resp_client import Client, Error
 from string_oracle import KEY, Kind, append, increment, set_bit, set_range
 from string_pairs_test import all_races, run_races
@@ -340,6 +341,27 @@ class ReturnFrom07(ClusterTest):
         for node in self.cluster.names("eu"):  # Only the node that gives up first logs the warning.
             log = Path(self.cluster.node_dir(node), "log.txt").read_text()
             self.assertFalse("has not caught up within return_wait_s" in log, node)
+
+
+class RepairFrom07(ClusterTest):
+    """The second pull of a recovery consists of deltas (rule 114), also if the release receives it."""
+
+    def test_a_node_of_the_release_refills_from_upgraded_nodes_g14(self) -> None:
+        release = os.environ.get("ATOLL_RELEASE_0_7") or build_release(RELEASE_0_7)
+        cluster = self.cluster = self.enterContext(Cluster("eu", 3, partitions=2, program=release))
+        fill(cluster.port("eu-1"))
+        cluster.program = ATOLL
+        for node in "eu-1", "eu-2":
+            cluster.kill(node)
+            cluster.start(node)
+        cluster.kill("eu-3")
+        cluster.wipe("eu-3")
+        cluster.program = release
+        with writing(cluster.port("eu-1")):
+            cluster.start("eu-3")
+            wait_until("eu-3 votes", lambda: cluster.status("eu-3")["standing"] == "vote")
+        wait_until("the replicas are equal", lambda: are_equal(cluster))
+        self.assertEqual(cluster.status("eu-3")["data_format_max"], 16)
 
 
 class StringsFrom06(ClusterTest):

@@ -42,6 +42,23 @@ TEST_CASE("remarks: long syncs are postponed or merged by a coordinator, a line 
   CHECK(lines[1].starts_with("eu-1 receives a long sync of partition 2 as"));
 }
 
+TEST_CASE("remarks: a repair runs, stands still or has begun again, a line each", "[diagnosis]") {
+  Json node =
+      Json::parse(R"({"node": "eu-3", "repair": {"partitions": 2, "age_ms": 9000, "bytes_done": 1048576,
+      "bytes_left": 629145600, "bytes_per_second": 1048576, "stalled_ms": 59000, "obstacle": "eu-1 is down"}})");
+  CHECK(find_repairs({node, Json{{"node", "eu-2"}}}) ==
+        Lines{"eu-3 is fetching 2 partitions: 1.0 MiB done, about 600.0 MiB left, at 1.0 MiB/s, for about 10 "
+              "min"});
+  CHECK(find_stalled_repairs({node}).empty());
+  node["repair"]["stalled_ms"] = 61'000;
+  node["repair"]["latest_restarts"] = Json::parse(R"([{"ago_ms": 700000, "why": "interrupted"},
+      {"ago_ms": 5000, "partition": 7, "from": "eu-1", "why": "log_lost", "log_bytes_needed": 2147483648}])");
+  const Lines lines = find_stalled_repairs({node});
+  REQUIRE(lines.size() == 2);
+  CHECK(lines[0] == "the repair of eu-3 has made no progress for 61 s: eu-1 is down");
+  CHECK_THAT(lines[1], Catch::Contains("partition 7 again") && Catch::Contains("its log needed 2.0 GiB"));
+}
+
 TEST_CASE("remarks: a partition grows where W = N, one line warns of syncs", "[diagnosis]") {
   topology::Topology topology;
   topology.placement.by_slots = true;

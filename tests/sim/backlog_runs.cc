@@ -6,6 +6,7 @@
 #include "region/core/formats/message.h"
 #include "region/request/request_backup.h"
 #include "tests/region/frames.h"
+#include "tests/sim/repair_runs.h"
 #include "tests/sim/stage.h"
 #include "tests/sim/sync_runs.h"
 #include "wan/core/port.h"
@@ -446,8 +447,8 @@ void measure_a_partition(uint64_t seed) {
          "the size is wrong");
 }
 
-const std::map<std::string, void (*)(uint64_t), std::less<>>& backlog_scripts() {
-  static const std::map<std::string, void (*)(uint64_t), std::less<>> kRuns{
+std::map<std::string, void (*)(uint64_t), std::less<>> backlog_scripts() {
+  std::map<std::string, void (*)(uint64_t), std::less<>> runs{
       {"backlog: increments", count_a_backlog_of_increments},
       {"backlog: conflicts", keep_conflicts_of_a_backlog},
       {"backlog: sessions", serve_sessions_after_a_sync},
@@ -477,7 +478,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& backlog_scripts() 
       {"large: sender has a hole", sync_from_deposed_sender_with_hole},
       {"large: size", measure_a_partition},
       {"backlog: lost sync", stream_when_the_sync_is_lost}};
-  return kRuns;
+  runs.merge(repair_scripts());
+  return runs;
 }
 
 }  // namespace
@@ -489,8 +491,9 @@ std::vector<std::string> backlog_runs() {
 }
 
 std::optional<std::string> run_backlog(std::string_view name, uint64_t seed) {
-  const auto at = backlog_scripts().find(name);
-  if (at == backlog_scripts().end()) return "there is no run " + std::string(name);
+  const auto scripts = backlog_scripts();
+  const auto at = scripts.find(name);
+  if (at == scripts.end()) return "there is no run " + std::string(name);
   return what_fails([&] { at->second(seed); });
 }
 

@@ -34,6 +34,16 @@ TEST_CASE("backlogs: syncs replace backlogs among other faults, every guarantee 
   }
 }
 
+TEST_CASE("backlogs: nodes with short logs restart during long syncs, every sync ends", "[sim]") {
+  const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/resumes.toml");
+  REQUIRE(scenario);
+  for (uint64_t seed = 1; seed <= 6; ++seed) {
+    const RunResult result = run(make_plan(*scenario, seed));
+    INFO("seed " << seed);
+    if (result.violation) FAIL(result.violation->property << ": " << result.violation->what);
+  }
+}
+
 TEST_CASE("backlogs: the sender always has an uncommitted write, a slow receiver reports its lag", "[sim]") {
   WorldOptions options = Stage::options(1, 2, 1);
   options.partitions = 1;

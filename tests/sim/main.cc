@@ -5,6 +5,7 @@
 #include <iostream>
 
 #include "tests/command_line.h"
+#include "tests/sim/backlog_runs.h"
 #include "tests/sim/cleanup_runs.h"
 #include "tests/sim/clock_runs.h"
 #include "tests/sim/commit/runs.h"
@@ -109,6 +110,9 @@ int repeat_failover(const Call& call, Seeds seeds) {
   auto names = failover_runs;
   auto run_named = run_failover;
   if (call.failover.starts_with("wait: ")) std::tie(names, run_named) = std::pair(&wait_runs, &run_wait);
+  if (call.failover.starts_with("backlog: ") || call.failover.starts_with("large: ") ||
+      call.failover.starts_with("repair: "))
+    std::tie(names, run_named) = std::pair(&backlog_runs, &run_backlog);
   if (call.failover.starts_with("commit: "))
     std::tie(names, run_named) = std::pair(&commit_runs, &run_commit);
   if (call.failover.starts_with("two phases: "))

@@ -38,6 +38,11 @@ void draw_thresholds(const Scenario& scenario, WorldOptions& world) {
   world.backlog_sync_bytes = scenario.backlog_sync_bytes.value_or(world.backlog_sync_bytes);
   if (world.by_slots && dice.chance(1, 2)) world.clears.own_sync_chunks_max = 0;
   if (world.by_slots && dice.chance(1, 2)) world.clears.sync_chunk_bytes = 8U << 10;
+  world.clears.sync_resumed_within = Duration::seconds(20);
+  if (dice.chance(1, 2)) world.clears.sync_refreshed_every = Duration::seconds(2);
+  if (dice.chance(1, 2)) world.clears.replayed_into_gap_max = 4;
+  if (dice.chance(1, 4)) world.clears.sync_chunk_bytes = 2U << 10;
+  world.clears.sync_chunk_bytes = scenario.sync_chunk_bytes.value_or(world.clears.sync_chunk_bytes);
 }
 
 // Most general runs that could be stretched clusters become one, with three sites.

@@ -114,7 +114,7 @@ Load read_load(const Section& section) {
 void read_cluster(const Section& section, Scenario& out) {
   section.allow({"regions", "nodes", "partitions", "spares", "spare_regions", "quorums", "memtable_kib",
                  "log_kib", "walked_max", "link_bytes_per_second", "out_after_s", "backlog_sync_bytes",
-                 "fast_folds", "slots", "all_whole"});
+                 "sync_chunk_bytes", "fast_folds", "slots", "all_whole"});
   span(section, "regions", 1, 7, out.regions);
   span(section, "nodes", 1, 9, out.nodes);
   span(section, "spares", 0, 8, out.spares);
@@ -125,6 +125,7 @@ void read_cluster(const Section& section, Scenario& out) {
   out.walked_max = section.number("walked_max", {1, region::kWalkedMax}).value_or(out.walked_max);
   span(section, "link_bytes_per_second", 1'000, 1'000'000'000, out.link_bytes_per_second);
   out.backlog_sync_bytes = section.number("backlog_sync_bytes", {1, 1 << 30});
+  out.sync_chunk_bytes = section.number("sync_chunk_bytes", {1, 1 << 20});
   span(section, "out_after_s", 1, 3'600, out.out_after_s);
   out.fast_folds = section.flag("fast_folds").value_or(out.fast_folds);
   const bool all_whole = section.flag("all_whole").value_or(false);

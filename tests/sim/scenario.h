@@ -76,6 +76,7 @@ struct Scenario {
   uint64_t walked_max = region::kWalkedMax;  // entries that a node's walks pass at once
   Span link_bytes_per_second{0, 0};  // of each connection between regions, which loses nothing; 0: no limit
   std::optional<uint64_t> backlog_sync_bytes;  // see WorldOptions; nothing: each seed draws a threshold
+  std::optional<uint64_t> sync_chunk_bytes;    // If this is empty, each seed draws a size.
   bool fast_folds = false;                     // in every run, and not only in half of them
   Span out_after_s{0, 0};                      // 0: there are no stewards
   // [run]

@@ -254,6 +254,7 @@ class World {
   std::function<void(uint32_t machine)> on_woken;
   // Counts the rows of all its partitions.
   size_t rows_stored(uint32_t machine);
+  uint64_t rows_passed(uint32_t machine) const;  // by all walks of the running process
   size_t expiry_entries(uint32_t machine);
   // Visits the rows of all its partitions. Returns false if one of them is damaged.
   bool walk_rows(uint32_t machine, const std::function<void(BytesView row_key, BytesView row)>& visit);

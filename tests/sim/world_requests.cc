@@ -54,6 +54,8 @@ size_t World::rows_stored(uint32_t i) {
   return out;
 }
 
+uint64_t World::rows_passed(uint32_t i) const { return machines_[i].process->store.inner().passed(); }
+
 size_t World::expiry_entries(uint32_t i) {
   size_t count = 0;
   machines_[i].process->store.walk_meta("d", "e", [&count](BytesView, BytesView) { return ++count > 0; });
@@ -113,7 +115,8 @@ bool World::converged() {
     if (!running(i)) continue;
     const auto status = nlohmann::json::parse(ask(i, region::Op::status));
     if (status["unsettled"] != 0 || status["file_number"] != revision_->number || !status["moving"].empty() ||
-        !status["leaving_partitions"].empty() || status["weak"]["hints"] != 0)
+        !status["leaving_partitions"].empty() || status["weak"]["hints"] != 0 ||
+        status["repair"]["partitions"] != 0)
       return false;
   }
   return equal() && has_arrived(false);

@@ -205,3 +205,22 @@ TEST_CASE("packed entries: bytes cut short or changed, refused or other entries 
   CHECK_FALSE(unpack_entries(Bytes(12, '\xff'), [](const auto&) {}));
   CHECK_FALSE(unpack_entries("\x09", [](const auto&) {}));  // the second actor without a first
 }
+
+TEST_CASE("outbox: a long backlog is searched for what a peer lacks, whole spans are skipped", "[outbox]") {
+  const Actor actor{NodeNumber{1}, 1, 1};
+  Outbox outbox;
+  for (uint64_t counter = 1; counter <= 100'000; ++counter) outbox.add({{actor, counter}, {counter * 8}, 8});
+  const uint64_t dropped = GENERATE(0U, 4'096U, 5'000U),
+                 lacking = GENERATE(5'001U, 8'193U, 70'000U, 100'000U);
+  outbox.drop_before({(dropped + 1) * 8});
+  crdt::DotSet has;
+  has.insert(actor, 1, 100'000);
+  CHECK(outbox.first_outside(has) == outbox.end());
+  has.erase({actor, lacking});
+  CHECK(outbox.at(outbox.first_outside(has)).dot.counter == lacking);
+  uint64_t visited = 0;
+  outbox.visit_needed(
+      outbox.begin(), [&](const crdt::DotSet& span) { return has.covers(span); },
+      [&](const OutboxEntry&, uint64_t) { return ++visited > 0; });
+  CHECK(visited < 5'000);
+}

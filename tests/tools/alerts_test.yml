@@ -31,6 +31,8 @@ tests:
   - {series: 'atoll_only_here_seconds{instance="well"}', values: '0.2x240'}
   - {series: 'atoll_outbox_bytes{instance="well"}', values: '100000000x240'}
   - {series: 'atoll_outbox_bytes_max{instance="well"}', values: '1073741824x240'}
+  - {series: 'atoll_repair_stalled_seconds{instance="well"}', values: '0 60 120 0x237'}
+  - {series: 'atoll_repair_restarts_total{instance="well"}', values: '0x100 2x140'}
   - {series: 'atoll_leaves_mended_total{instance="well"}', values: '3x240'}
   - {series: 'atoll_partitions_lost_total{instance="well"}', values: '3x240'}
   - {series: 'atoll_leaves_missing{instance="well"}', values: '0 7 0x238'}
@@ -68,6 +70,8 @@ tests:
   - {series: 'atoll_only_here_seconds{instance="AtollWritesOnlyHere"}', values: '301+30x90'}
   - {series: 'atoll_outbox_bytes{instance="AtollOutboxFull"}', values: '800000000x90'}
   - {series: 'atoll_outbox_bytes_max{instance="AtollOutboxFull"}', values: '1073741824x90'}
+  - {series: 'atoll_repair_stalled_seconds{instance="AtollRepairStalled"}', values: '0+60x90'}
+  - {series: 'atoll_repair_restarts_total{instance="AtollRepairStalled, restarts"}', values: '0+1x90'}
   - {series: 'atoll_leaves_mended_total{instance="AtollRowsMended"}', values: '0 1x89'}
   - {series: 'atoll_partitions_lost_total{instance="AtollRowsMended, whole partitions"}', values: '0 1x89'}
   - {series: 'atoll_lost_writes{instance="AtollWritesLost"}', values: '0x30 1x59'}
@@ -118,6 +122,8 @@ tests:
     - {value: 1, labels: '{alertname="AtollRegionLags",instance="AtollRegionLags"}'}
     - {value: 1, labels: '{alertname="AtollWritesOnlyHere",instance="AtollWritesOnlyHere"}'}
     - {value: 1, labels: '{alertname="AtollOutboxFull",instance="AtollOutboxFull"}'}
+    - {value: 1, labels: '{alertname="AtollRepairStalled",instance="AtollRepairStalled"}'}
+    - {value: 1, labels: '{alertname="AtollRepairStalled",instance="AtollRepairStalled, restarts"}'}
     - {value: 1, labels: '{alertname="AtollRowsMended",instance="AtollRowsMended"}'}
     - {value: 1, labels: '{alertname="AtollRowsMended",instance="AtollRowsMended, whole partitions"}'}
     - {value: 1, labels: '{alertname="AtollWritesLost",instance="AtollWritesLost"}'}

@@ -50,8 +50,7 @@ void follow_gap(Term& term, Follower& follower) {
   const Backlog& backlog = term.partition.backlog;
   const crdt::DotSet lacks = crdt::minus(term.partition.data().clock(), follower.stream.acked());
   if (backlog.can_deliver(lacks)) {
-    if (std::exchange(follower.has_skipped, false) && !canary("skipped_backlog_never_sent"))
-      follower.stream.move_to(backlog.begin());
+    if (std::exchange(follower.has_skipped, false)) follower.stream.move_to(backlog.begin());
     follower.gap = Follower::Gap::none;
     return;
   }

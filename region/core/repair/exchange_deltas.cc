@@ -50,7 +50,7 @@ Exchanges::Step Exchanges::read_deltas(const Partition& partition, Serving& serv
                                        Held& held) const {
   constexpr size_t kRecordsMin = 8, kRecordsMax = 4'096;
   if (partition.backlog.awaits_disk(records)) return Step::reading;
-  for (size_t bytes = 0; held.entries.size() < records.size() && bytes < kChunkBytes;) {
+  for (size_t bytes = 0; held.entries.size() < records.size() && bytes < node_.clears.sync_chunk_bytes;) {
     const storage::LogPosition at = records[held.entries.size()];
     auto sendable = partition.backlog.read(at);
     if (!sendable) {

@@ -64,6 +64,11 @@ void Exchanges::tell_needs() {
     for (const auto& [id, since] : paused_) add(id, wake_(id)->staging.resume_point()->from);
     for (const auto& [id, running] : pulls_)
       if (needs_log(running, *wake_(id))) add(id, running.from);
+    // After its restart, a recovering node pulls its finished partitions again.
+    for (const Wanted& wanted : queue_)
+      if (wanted.lost && !finished_.contains(wanted.partition) &&
+          !wake_(wanted.partition)->data().clock().empty())
+        add(wanted.partition, wanted.from);
     for (const PartitionId id : applying_)
       if (!pulls_.contains(id)) add(id, std::nullopt);
   }

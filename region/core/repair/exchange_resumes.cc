@@ -147,8 +147,7 @@ bool Exchanges::awaits_resumable_start(const Partition& partition, const Pull& p
 // Returns whether the obstacle to resuming is one that passes by itself, such as this replica's lag.
 bool Exchanges::may_resume_soon(const Partition& partition, const Pull& pull) {
   const crdt::Replica& data = partition.data();
-  return partition.staging.complete() || data.has_rows_ahead() ||
-         (!data.clock().covers(pull.stored.reached) && !canary("resumed_by_older_sender"));
+  return partition.staging.complete() || data.has_rows_ahead() || !data.clock().covers(pull.stored.reached);
 }
 
 // Returns why this replica cannot serve the pull in the way that it asks for, or `unsaid` if it can.

@@ -27,6 +27,8 @@ function remarksOn(cluster, node) {
     suspicions.length && `Suspected by ${namesText(suspicions.map((suspicion) => suspicion.by))}`,
     out && `Taken out of the ring ${out === "automatic" ? "automatically" : "by hand"}`,
     held && `Held for ${durationText(held * 1000)}`,
+    report && report.repair && report.repair.partitions > 0 && `Fetching ${repairText(report.repair)}`,
+    report && report.repair && report.repair.obstacle && `The repair stands still: ${report.repair.obstacle}`,
     report && report.unserved && `${plural(report.unserved, "partition")} not served`,
     report && report.awaits_restart && "Needs a restart, because its address or key has changed",
     weak && weak.writes_ms > 1000 && `${plural(weak.writes, "weak write")} without a quorum`,
@@ -55,6 +57,16 @@ function diskView(report) {
 
 /** @param {Cluster} cluster @param {NodeReport} report */
 const peersText = (cluster, report) => `${cluster.nodes.length - 1 - report.peers_silent}/${cluster.nodes.length - 1}`;
+
+/** @param {Repair | undefined} repair */
+function repairText(repair) {
+  if (!repair || repair.partitions === 0) return "None";
+  const restarts = repair.restarts > 0 ? `, ${plural(repair.restarts, "restart")}` : "";
+  return (
+    `${plural(repair.partitions, "partition")}: ${sizeText(repair.bytes_done)} done, ` +
+    `about ${sizeText(repair.bytes_left)} left, ${sizeText(repair.bytes_per_second)}/s${restarts}`
+  );
+}
 
 /** @param {ClusterNode} node */
 function requestsText(node) {
@@ -144,6 +156,7 @@ function reportView(cluster, node, report) {
         ["Peers up", peersText(cluster, report)],
         ["Incarnation", countText(report.start)],
         ["Replication backlog", `${countText(report.outbox_entries)} (${sizeText(report.outbox_bytes)})`],
+        ["Repair", repairText(report.repair)],
         ["Memtables", sizeText(report.memtable_bytes)],
         ["Write-ahead log", sizeText(report.log_bytes)],
         ["Data file", sizeText(report.map_bytes)],

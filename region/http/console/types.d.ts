@@ -22,6 +22,14 @@ type RegionView = {
   convergence?: Histogram;
 };
 type Suspicion = { peer: string; reason: string; phi: number; for_ms: number };
+type Repair = {
+  partitions: number;
+  bytes_done: number;
+  bytes_left: number;
+  bytes_per_second: number;
+  obstacle: string;
+  restarts: number;
+};
 type NodeReport = {
   start: number;
   clock_ms: number;
@@ -44,6 +52,7 @@ type NodeReport = {
   conflicts_lost?: number;
   outbox_entries: number;
   outbox_bytes: number;
+  repair?: Repair;
   memtable_bytes: number;
   log_bytes: number;
   map_bytes: number;
