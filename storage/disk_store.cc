@@ -9,6 +9,7 @@
 
 #include "storage/tables/lmdb_compactor.h"
 #include "storage/tables/lmdb_table.h"
+#include "storage/tables/log_fetch.h"
 
 namespace atolldb::storage {
 namespace {
@@ -19,6 +20,11 @@ Result<uint64_t> random_number() {
   uint64_t number = 0;
   if (::getrandom(&number, sizeof number, 0) != sizeof number) return system_error("getrandom", errno);
   return number;
+}
+
+Instant time_since_boot() {
+  const std::chrono::nanoseconds since_boot = std::chrono::steady_clock::now().time_since_epoch();
+  return Instant{since_boot.count()};
 }
 
 const char* name_of(Job job) {
@@ -67,12 +73,12 @@ DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Par
       prefetcher_(std::make_unique<Prefetcher>(
           [&table](BytesView head, Detail detail) { table.touch(head, detail); }, [this] { notify(); },
           [&table](BytesView head, Detail detail) { return table.is_in_memory(head, detail); })),
-      read_ahead_(std::make_unique<ReadAhead>([&table](const ScanStep& step) { table.touch(step); })) {}
+      scans_(std::make_unique<ScanPrefetcher>([this] { notify(); })) {}
 
 // The pool outlives the log, which may need a segment for what is left to write.
 DiskStore::~DiskStore() {
   prefetcher_.reset();
-  read_ahead_.reset();
+  scans_.reset();
   if (recovered()) {
     for (const Job job : {Job::checkpoint, Job::log, Job::segments}) {
       worker(job).stop();
@@ -96,15 +102,33 @@ bool DiskStore::prefetch(BytesView key_head, Detail detail) const {
   return prefetcher_->fetch(key_head, has_large_values_ ? detail : Detail::rows);
 }
 
+bool DiskStore::read_ahead(ScanStep&& step) const {
+  constexpr auto kSource = ScanPrefetcher::Source::table;
+  if (step.ranges.empty() || !scans_->check_cold(kSource)) return false;
+  return scans_->fetch(kSource, id_of_step(step), time_since_boot(),
+                       [&] { return lmdb_.plan_fetch(std::move(step)); });
+}
+
+bool DiskStore::read_log_ahead(std::span<const LogPosition> records) const {
+  constexpr auto kSource = ScanPrefetcher::Source::log;
+  if (records.empty() || !recovered() || !scans_->check_cold(kSource)) return false;
+  return scans_->fetch(kSource, id_of_step(records), time_since_boot(), [&] {
+    std::vector<LogPlace> places;
+    for (const LogPosition record : records)
+      if (std::optional<LogPlace> place = locate_log(record)) places.push_back(std::move(*place));
+    return places.empty() ? nullptr : std::make_unique<LogFetch>(std::move(places));
+  });
+}
+
 // The loop calls flush() or sync() in each of its iterations.
 void DiskStore::end_turn() {
   prefetcher_->submit();
   constexpr uint32_t kTurnsBetweenCounts = 64;
   if (++turns_ % kTurnsBetweenCounts != 0) return;
-  const std::chrono::nanoseconds since_boot = std::chrono::steady_clock::now().time_since_epoch();
-  prefetcher_->note_faults(Instant{since_boot.count()}, major_faults_of_thread());
+  const Instant now = time_since_boot();
+  prefetcher_->note_faults(now, major_faults_of_thread());
   has_large_values_ = lmdb_.has_many_large_values();
-  merge_erasures(Instant{since_boot.count()});
+  merge_erasures(now);
 }
 
 // A few erasures in a memtable can stand for most of the data file. Without further writes they would never
@@ -150,6 +174,7 @@ Events DiskStore::poll() {
   [[maybe_unused]] const ssize_t n = ::read(bell_, &rings, sizeof rings);
   Events events = LoggedStore::poll();
   events.prefetched = prefetcher_->take_finished();
+  if (!scans_->is_idle() && scans_->take_finished(time_since_boot())) events.prefetched = true;
   return events;
 }
 

@@ -11,7 +11,7 @@
 #include "storage/files/worker_thread.h"
 #include "storage/logged_store.h"
 #include "storage/tables/prefetcher.h"
-#include "storage/tables/read_ahead.h"
+#include "storage/tables/scan_prefetcher.h"
 #include "storage/tables/side_policy.h"
 
 namespace atolldb::storage {
@@ -40,7 +40,8 @@ class DiskStore final : public LoggedStore {
 
   Status recover(const RecordVisitor& old, const RecordVisitor& apply, LogRange known = {}) override;
   bool prefetch(BytesView key_head, Detail detail) const override;
-  bool read_ahead(ScanStep&& step) const override { return read_ahead_->read(std::move(step)); }
+  bool read_ahead(ScanStep&& step) const override;
+  bool read_log_ahead(std::span<const LogPosition> records) const override;
   void flush() override;
   bool syncs_quickly() const override;
   void sync() override;
@@ -65,7 +66,7 @@ class DiskStore final : public LoggedStore {
   const int bell_;  // an eventfd: what the threads wake the protocol thread with
   std::array<std::unique_ptr<WorkerThread>, std::size(kJobs)> threads_;
   std::unique_ptr<Prefetcher> prefetcher_;
-  std::unique_ptr<ReadAhead> read_ahead_;
+  std::unique_ptr<ScanPrefetcher> scans_;
   uint32_t turns_ = 0;
   bool has_large_values_ = false;
   std::optional<Instant> erasures_merged_at_;

@@ -123,6 +123,12 @@ int ReadTxn::seek(MDB_dbi table, BytesView from) {
   return mdb_cursor_get(cursor_, &key_, &data_, from.empty() ? MDB_FIRST : MDB_SET_RANGE);
 }
 
+int ReadTxn::seek_before(MDB_dbi table, BytesView to) {
+  const int rc = seek(table, to);
+  if (rc == MDB_NOTFOUND) return mdb_cursor_get(cursor_, &key_, &data_, MDB_LAST);
+  return rc == 0 ? previous() : rc;
+}
+
 MDB_stat ReadTxn::stat(MDB_dbi table) const {
   MDB_stat out{};
   if (rc_ == 0) mdb_stat(txn_, table, &out);

@@ -26,6 +26,10 @@ class ReadTxn {
   // Moves to the first entry whose key is at least `from`.
   int seek(MDB_dbi table, BytesView from);
   int next() { return mdb_cursor_get(cursor_, &key_, &data_, MDB_NEXT); }
+  // Moves to the last entry whose key is below `to`.
+  int seek_before(MDB_dbi table, BytesView to);
+  int previous() { return mdb_cursor_get(cursor_, &key_, &data_, MDB_PREV); }
+  MDB_cursor* cursor() const { return cursor_; }
   BytesView key() const { return to_view(key_); }
   BytesView data() const { return to_view(data_); }
   MDB_txn* get() const { return txn_; }

@@ -105,12 +105,14 @@ size_t LmdbRuns::generation_bytes() const {
 
 int LmdbRuns::commit(LmdbStep step, const LmdbSides::Plan& plan, CheckpointState next) {
   for (const auto& [table, changes] : plan) step.add(table, changes);
+  prefetcher_.fetch(env_, step);
   const Memtable sums = plan_side_sums(env_, tables_, step);
   if (sums.size() > 0) step.add(tables_.filters, sums);
   writes_summaries_ = writes_summaries_ || (summarize_ != nullptr && allows_summaries_());
   for (TreeChanges& changes : step.trees)
     if (writes_summaries_ && changes.table == tables_.rows()) changes.summarize = summarize_;
   if (const int rc = write_step(env_, tables_, step, next); rc != 0) return rc;
+  prefetcher_.end_step();
   state_ = std::move(next);
   for (const TreeChanges& changes : step.trees) observer_(changes);
   return 0;
@@ -209,6 +211,7 @@ int LmdbRuns::merge_step(bool has_room) {
   }
   if (const int rc = has_room ? sides_.sweep(rows) : 0; rc != 0) return rc;
   LmdbSides::Plan plan;
+  if (prefetcher_.is_cold()) prefetcher_.fetch(env_, sides_.searches_of_route(*merged_, end));
   if (const int rc = sides_.route(*merged_, end, plan); rc != 0) return rc;
   const Memtable::Ranges no_ranges;
   LmdbStep step;

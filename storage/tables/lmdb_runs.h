@@ -86,6 +86,7 @@ class LmdbRuns {
   bool writes_summaries_ = false;
   const Observer observer_;
   LmdbSides sides_;
+  MergePrefetcher prefetcher_;
   CheckpointState state_;
   uint64_t writes_ = 0, writes_before_older_ = 0, writes_before_newer_ = 0;
   std::optional<Bytes> erases_from_ = Bytes();  // Below this key, the older generation's ranges are erased.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/big_endian.h"
+#include "storage/tables/fetch_threads.h"
 #include "storage/tables/lmdb_side_sums.h"
 
 namespace atolldb::storage {
@@ -93,14 +94,23 @@ int LmdbSides::verify_next() {
   return verify_side_tree(txn, tables_, side, filters_.of[side]);
 }
 
+// After a reboot, the side trees are cold, so they are verified side by side.
 int LmdbSides::load() {
   ReadTxn txn(env_);
+  std::vector<size_t> used;
   for (size_t side = 0; side < kSideTreesMax; ++side) {
     if (is_unused(txn, side)) continue;
     filters_.of[side] = read_filter(txn, tables_.filters, side);
-    if (const int rc = verify_side_tree(txn, tables_, side, filters_.of[side]); rc != 0) return rc;
     filters_.used |= only_side(side);
+    used.push_back(side);
   }
+  std::vector<int> results(used.size());
+  read_in_parallel(used.size(), [&](size_t i) {
+    ReadTxn own(env_);
+    results[i] = verify_side_tree(own, tables_, used[i], filters_.of[used[i]]);
+  });
+  for (const int rc : results)
+    if (rc != 0) return rc;
   sweep_position_ = read_intact(txn, tables_.filters, kSweepKey).value_or(BytesView());
   return 0;
 }
@@ -228,6 +238,18 @@ int LmdbSides::route(Memtable::Iterator at, const Memtable::Iterator& end, Plan&
     if (open_) plan[target].change(row.key, row.erased ? std::nullopt : std::optional<Bytes>(row.value));
   }
   return reading.result();
+}
+
+std::vector<TreeSearch> LmdbSides::searches_of_route(Memtable::Iterator at,
+                                                     const Memtable::Iterator& end) const {
+  std::vector<TreeSearch> searches;
+  const bool searches_tree = open_ && are_large_values_many(ReadTxn(env_).stat(tables_.rows()));
+  for (; !is_empty() && at != end; ++at) {
+    if (searches_tree && fits_side_tree(*at)) searches.push_back({tables_.rows(), at.key()});
+    for (SideSet left = filters_.candidates(head_of_row(at.key())) & closed(); left != 0;)
+      searches.push_back({tables_.sides[take_side(left)], at.key()});
+  }
+  return searches;
 }
 
 // A step that meets damage moves nothing. The damaged row stays between its neighbours, where reads notice it

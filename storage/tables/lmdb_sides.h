@@ -17,6 +17,7 @@
 
 #include "storage/tables/head_filter.h"
 #include "storage/tables/lmdb_file.h"
+#include "storage/tables/lmdb_merge_prefetcher.h"
 #include "storage/tables/lmdb_side_cursor.h"
 #include "storage/tables/side_policy.h"
 
@@ -54,6 +55,8 @@ class LmdbSides {
   // Chooses a table for each row. If a side tree is open, the plan gets all the rows. Otherwise the caller
   // writes them into the tree of rows, and the plan only erases their older versions.
   int route(Memtable::Iterator at, const Memtable::Iterator& end, Plan& plan) const;
+  // Returns the searches that route() would make for these rows.
+  std::vector<TreeSearch> searches_of_route(Memtable::Iterator at, const Memtable::Iterator& end) const;
   // Moves up to `rows_max` rows into the tree of rows, if the side trees have more than their share.
   int sweep(size_t rows_max);
 

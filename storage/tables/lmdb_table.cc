@@ -3,11 +3,13 @@
 #include <fcntl.h>
 #include <lmdb.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <bit>
 #include <cerrno>
 #include <mutex>
 #include <shared_mutex>
@@ -20,6 +22,7 @@
 #include "storage/tables/lmdb_compactor.h"
 #include "storage/tables/lmdb_cursor.h"
 #include "storage/tables/lmdb_runs.h"
+#include "storage/tables/lmdb_step_fetch.h"
 #include "storage/tables/lmdb_touch.h"
 #include "storage/tables/row_checks.h"
 #include "storage/tables/row_format.h"
@@ -27,7 +30,6 @@
 namespace atolldb::storage {
 namespace {
 
-constexpr uint64_t kMapBytesUsual = uint64_t{256} << 30;  // address space, not memory
 constexpr uint64_t kReservedWrites = 2;
 constexpr uint64_t kReserveStep = 1u << 20;
 constexpr uint64_t kAmpleFreeBytes = 1u << 30;
@@ -47,6 +49,15 @@ Error lmdb_error(const std::string& what, const std::string& path, int rc) {
 bool nearly_full(const std::string& path) {
   constexpr uint64_t kWriteBytesMax = 4u << 20;  // more than LMDB hands over in one call
   return !has_space(path, kWriteBytesMax);
+}
+
+// The map costs address space, and no memory. It covers the file system, because checkpoints wait while it
+// grows. The upper limit leaves room for a compaction's second map, whatever size a file system claims.
+uint64_t usual_map_bytes(const std::string& path) {
+  constexpr uint64_t kUsualMin = uint64_t{256} << 30, kUsualMax = uint64_t{16} << 40;
+  struct statvfs stat {};
+  if (::statvfs(path.c_str(), &stat) != 0) return kUsualMin;
+  return std::bit_ceil(std::clamp<uint64_t>(uint64_t{stat.f_blocks} * stat.f_frsize, kUsualMin, kUsualMax));
 }
 
 // LMDB 1.0, and its previews from 0.9.90 on, have another file format and take the files of 0.9 for damaged.
@@ -79,6 +90,7 @@ struct LmdbTable::Impl : LmdbReader {
   std::unique_ptr<LmdbRuns> runs;
   std::unique_ptr<LmdbCompactor> compactor;
   ReclaimableSpace reclaimable;
+  RowDensities densities;
   std::atomic<uint64_t> reclaimable_bytes{0}, writes_to_merge{0};
   bool pressed = false;  // The last check found no disk reserve. Only the checkpointer uses this.
 
@@ -177,7 +189,7 @@ LmdbTable::LmdbTable(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 LmdbTable::~LmdbTable() = default;
 
 Status LmdbTable::Impl::open(uint64_t bytes) {
-  int rc = open_environment(path, bytes == 0 ? kMapBytesUsual : bytes, env);
+  int rc = open_environment(path, bytes == 0 ? usual_map_bytes(path) : bytes, env);
   if (rc != 0) return lmdb_error("open ", path, rc);
   read_page_size();
   if (Status whole = check_length(); !whole) return whole;
@@ -312,15 +324,9 @@ void LmdbTable::touch(BytesView key_head, Detail detail) {
     touch_rows(impl_->env, impl_->tables.sides[take_side(left)], key_head, detail);
 }
 
-void LmdbTable::touch(const ScanStep& step) {
-  const std::shared_lock lock(impl_->mapped);
-  touch_rows(impl_->env, impl_->dbi(Part::rows), step);
-  // All side trees together usually have at most a tenth of the step's rows.
-  constexpr size_t kSideShare = 8;
-  const auto sides = impl_->runs->side_filters();
-  for (SideSet left = sides ? sides->used : 0; left != 0;)
-    touch_rows(impl_->env, impl_->tables.sides[take_side(left)],
-               ScanStep{step.ranges, step.rows / kSideShare, step.bytes / kSideShare});
+std::unique_ptr<StepFetch> LmdbTable::plan_fetch(ScanStep&& step) {
+  return fetch_from_lmdb({impl_->env, impl_->mapped, impl_->tables, impl_->densities},
+                         impl_->runs->side_filters(), std::move(step));
 }
 
 size_t LmdbTable::side_trees() const {

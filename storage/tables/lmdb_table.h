@@ -11,6 +11,7 @@
 namespace atolldb::storage {
 
 class LmdbCompactor;
+class StepFetch;
 
 class LmdbTable final : public Table {
  public:
@@ -44,7 +45,8 @@ class LmdbTable final : public Table {
   bool is_in_memory(BytesView head, Detail detail);
   // Brings the pages into memory that a read of the key's first rows needs. Any thread may call this.
   void touch(BytesView key_head, Detail detail);
-  void touch(const ScanStep& step);
+  // Returns the reads that bring the step into memory. They must end before the table does.
+  std::unique_ptr<StepFetch> plan_fetch(ScanStep&& step);
   // Takes space behind the file's end, which is LMDB's as the file grows.
   bool reserve(uint64_t largest) override;
   Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) override;

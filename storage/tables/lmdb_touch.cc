@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <utility>
 
 #include "storage/tables/lmdb_cursor.h"
 #include "storage/tables/row_format.h"
@@ -42,32 +43,6 @@ void touch_from(MDB_cursor* at, BytesView key_head, Detail detail) {
   for (int i = 0; i < kTouchedNeighbours && rc == 0; ++i) rc = mdb_cursor_get(at, &key, &data, MDB_PREV);
 }
 
-// A walk also reads the row at which it stops, and verifies that row's neighbour.
-void touch_from(MDB_cursor* at, const ScanStep& step) {
-  MDB_val key = to_val(step.ranges.front().from), data;
-  size_t rows = 0, bytes = 0;
-  int rows_beyond = 0;
-  for (int rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE); rc == 0;
-       rc = mdb_cursor_get(at, &key, &data, MDB_NEXT)) {
-    if (!is_later_chunk(to_view(key)) && (++rows > step.rows || bytes >= step.bytes) &&
-        ++rows_beyond > kTouchedNeighbours)
-      return;
-    touch_value(to_view(data));
-    bytes += data.mv_size;
-  }
-}
-
-template <typename... Rows>
-void touch_in_transaction(MDB_env* env, MDB_dbi rows, const Rows&... wanted) {
-  MDB_txn* txn = nullptr;
-  if (mdb_txn_begin(env, nullptr, MDB_RDONLY, &txn) != 0) return;
-  if (MDB_cursor* at = nullptr; mdb_cursor_open(txn, rows, &at) == 0) {
-    touch_from(at, wanted...);
-    mdb_cursor_close(at);
-  }
-  mdb_txn_abort(txn);
-}
-
 // A sandbox may refuse mincore(). All values then count as cold.
 bool is_value_in_memory(BytesView value) {
   constexpr size_t kPageBytesMin = 4096;
@@ -95,20 +70,33 @@ bool are_rows_in_memory(MDB_cursor* at, BytesView key_head, Detail detail) {
 }
 
 void touch_value(BytesView value) {
-  static const auto page_bytes = static_cast<size_t>(::getpagesize());
+  // The disk gets one request, instead of one for each fault.
+  if (std::cmp_greater(value.size(), ::getpagesize())) request_value(value);
+  await_value(value);
+}
+
+void request_value(BytesView value) {
+  const size_t offset = reinterpret_cast<uintptr_t>(value.data()) % static_cast<size_t>(::getpagesize());
+  ::madvise(const_cast<char*>(value.data()) - offset, offset + std::min(value.size(), kTouchedValueBytesMax),
+            MADV_WILLNEED);
+}
+
+void await_value(BytesView value) {
+  const auto page_bytes = static_cast<size_t>(::getpagesize());
   value = value.substr(0, kTouchedValueBytesMax);
-  if (value.size() > page_bytes) {  // The disk gets one request, instead of one for each fault.
-    const size_t offset = reinterpret_cast<uintptr_t>(value.data()) % page_bytes;
-    ::madvise(const_cast<char*>(value.data()) - offset, offset + value.size(), MADV_WILLNEED);
-  }
   const volatile char* const bytes = value.data();
   for (size_t at = 0; at < value.size(); at += page_bytes)
     static_cast<void>(bytes[at] + bytes[std::min(at + page_bytes, value.size()) - 1]);
 }
 
 void touch_rows(MDB_env* env, MDB_dbi rows, BytesView key_head, Detail detail) {
-  touch_in_transaction(env, rows, key_head, detail);
+  MDB_txn* txn = nullptr;
+  if (mdb_txn_begin(env, nullptr, MDB_RDONLY, &txn) != 0) return;
+  if (MDB_cursor* at = nullptr; mdb_cursor_open(txn, rows, &at) == 0) {
+    touch_from(at, key_head, detail);
+    mdb_cursor_close(at);
+  }
+  mdb_txn_abort(txn);
 }
-void touch_rows(MDB_env* env, MDB_dbi rows, const ScanStep& step) { touch_in_transaction(env, rows, step); }
 
 }  // namespace atolldb::storage

@@ -1,18 +1,17 @@
 #include "storage/tables/prefetcher.h"
 
 #include <pthread.h>
-#include <sys/resource.h>
 
 #include <algorithm>
 #include <iterator>
 #include <system_error>
 #include <utility>
 
+#include "storage/tables/fetch_threads.h"
+
 namespace atolldb::storage {
 namespace {
 
-constexpr size_t kFetchThreads =
-    8;  // A solid-state disk serves this many reads at once without slowing down.
 constexpr size_t kFetchesUnderWayMax = 4'096;
 // The loop looks at all parked requests when it is woken, so busy threads report many keys at once.
 constexpr size_t kFinishedPerWakeUp = 64;
@@ -23,7 +22,6 @@ constexpr Duration kFaultPeriod = Duration::seconds(1), kPrefetchingLasts = Dura
 constexpr uint64_t kFaultsInPeriodMin = 4, kRequestsPerFaultMax = 200;
 // Prefetching ends early after this many fetches without a page fault, because the data is in memory.
 constexpr uint64_t kNeedlessFetches = 1'000;
-constexpr long kSectorsOfPage = 8;
 // With fewer new keys for each page that is read, the pages that a probe needs may be on the disk, too.
 constexpr uint64_t kProbedKeysPerFaultMin = 2;
 // Probes stop for this long if they have not kept the faults off the loop.
@@ -38,19 +36,14 @@ uint64_t hash_of_head(BytesView head) { return std::hash<BytesView>()(head); }
 uint32_t tag_of(uint64_t hash) { return static_cast<uint32_t>(hash >> 32); }
 
 // Large values are read with madvise(), whose reads the kernel does not count as major faults.
-uint64_t disk_reads_of_thread() {
-  rusage usage{};
-  ::getrusage(RUSAGE_THREAD, &usage);
-  return static_cast<uint64_t>(std::max(usage.ru_majflt, usage.ru_inblock / kSectorsOfPage));
+uint64_t pages_read_by_thread() {
+  const DiskReads reads = disk_reads_of_thread();
+  return std::max(reads.faults, reads.pages);
 }
 
 }  // namespace
 
-uint64_t major_faults_of_thread() {
-  rusage usage{};
-  ::getrusage(RUSAGE_THREAD, &usage);
-  return static_cast<uint64_t>(usage.ru_majflt);
-}
+uint64_t major_faults_of_thread() { return disk_reads_of_thread().faults; }
 
 Prefetcher::~Prefetcher() {
   {
@@ -161,7 +154,7 @@ void Prefetcher::remember(uint64_t hash) {
 }
 
 void Prefetcher::work() {
-  uint64_t faults = disk_reads_of_thread();
+  uint64_t faults = pages_read_by_thread();
   std::unique_lock lock(mutex_);
   while (true) {
     has_work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
@@ -176,7 +169,7 @@ void Prefetcher::work() {
     if (std::exchange(has_notified_, true)) continue;
     lock.unlock();
     notify_();
-    const uint64_t before = std::exchange(faults, disk_reads_of_thread());
+    const uint64_t before = std::exchange(faults, pages_read_by_thread());
     thread_faults_.fetch_add(faults - before, std::memory_order_relaxed);
     lock.lock();
   }

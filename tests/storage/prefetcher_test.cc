@@ -3,7 +3,6 @@
 #include <catch2/catch.hpp>
 #include <semaphore>
 
-#include "storage/tables/read_ahead.h"
 #include "storage/tables/row_checks.h"
 
 using namespace atolldb;
@@ -125,19 +124,6 @@ TEST_CASE("prefetcher: many fetches cause no fault, no further request waits", "
   for (int key = 0; key < 1'000; ++key) REQUIRE(disk.prefetcher.fetch(std::to_string(key)));
   disk.pass_second(0, 0);
   CHECK_FALSE(disk.prefetcher.fetch("other"));
-}
-
-TEST_CASE("read-ahead: a scan asks for a step, it waits until the thread has read that step", "[storage]") {
-  std::counting_semaphore<> answers{0};
-  Bytes touched;
-  ReadAhead ahead([&](const ScanStep& step) {
-    answers.acquire();
-    touched += step.from;
-  });
-  for (const char* from : {"a", "a", "b"}) CHECK(ahead.read({from, 1, 1}));
-  answers.release(2);
-  while (ahead.read({"b", 1, 1})) std::this_thread::yield();
-  CHECK(touched == "ab");
 }
 
 TEST_CASE("row checks: a large row beside a search, it is verified if its key may be the sought one",
