@@ -117,6 +117,8 @@ foreach name, suite : {'OneNode': 'cluster', 'Followers': 'long', 'Polls': 'long
   test('cluster cold keys ' + name, python, args: [files('cold_keys_test.py'), name], env: cluster_environment,
     depends: [atoll_exe, atolld_exe], suite: suite, timeout: 600)
 endforeach
+test('cluster cold scans', python, args: [files('cold_scans_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
 test('cluster shared reads', python, args: [files('shared_reads_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster tool replies', python, args: [files('tool_replies_test.py')], env: cluster_environment,

@@ -10,6 +10,7 @@
 #include "crdt/replica/pieces.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/checked_write.h"
+#include "region/core/operations/dump_step.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/older_readers.h"
 #include "region/core/operations/piece_times.h"
@@ -89,6 +90,23 @@ size_t dump_page_factor(const NodeState& node, const DumpQuery& query) {
   return is_larger ? kStretchedFactor : 1;
 }
 
+size_t dump_work_max(const NodeState& node, const DumpQuery& query) {
+  return std::min(dump_page_factor(node, query) * kWorkOfString * query.page_keys, node.host.walked_max);
+}
+
+// Returns the rows that a dump has yet to read from the cursor on. A position within a key begins with a
+// stage, which is the type of a collection or 0 for extents, and continues with a row id.
+std::vector<storage::Batch::Range> rows_behind(const DumpCursor& cursor, PartitionId partition) {
+  const Bytes prefix = crdt::key_prefix({partition, cursor.hash}, cursor.key.value_or(Key()));
+  if (cursor.within.size() != crdt::kDumpPositionBytes) return {{prefix, crdt::partition_end(partition)}};
+  const auto type = cursor.within[0] == 0 ? crdt::Type::extents : static_cast<crdt::Type>(cursor.within[0]);
+  crdt::RowName next = crdt::journal_place();
+  cursor.within.copy(next.id.data(), next.id.size(), 1);
+  if (const crdt::Collection* items = crdt::find_collection(&crdt::Collection::type, type))
+    next.tag = items->tag;
+  return {{prefix, crdt::items_begin(prefix)}, {crdt::row_key(prefix, next), crdt::partition_end(partition)}};
+}
+
 Status check_string_arrived(const crdt::Replica& data, KeyView key) {
   return crdt::may_show_gaps(data) ? crdt::check_appends_arrived({data, key, crdt::KeyState::to_describe})
                                    : ok();
@@ -106,7 +124,7 @@ class DumpWalk {
         reader_(reader),
         query_(query),
         factor_(dump_page_factor(node, query)),
-        work_max_(std::min(factor_ * kWorkOfString * query.page_keys, node.host.walked_max)) {}
+        work_max_(dump_work_max(node, query)) {}
 
   Result<Response> read(const DumpCursor& cursor) {
     hash_ = cursor.hash;
@@ -444,6 +462,18 @@ Result<crdt::Mutation> add_items_of_piece(crdt::Replica& data, const Request& re
   if (added && added->count == static_cast<int64_t>(crdt::PutBackResult::other_list))
     return crdt::wrong_type();
   return added;
+}
+
+// The page's last key may add a whole piece, of up to twice the page's size.
+storage::ScanStep step_of_dump(const NodeState& node, PartitionId partition, const Request& request) {
+  const auto query = dump_query_of(request);
+  if (!query) return {};
+  const auto cursor = parse_dump_cursor(query->cursor, node.topology.placement, partition);
+  if (!cursor) return {};
+  const bool is_short = query->page_keys < kDumpKeysMax && cursor->within.empty();
+  return {rows_behind(*cursor, partition),
+          dump_work_max(node, *query) + (is_short ? 0 : crdt::kPieceItemsMax),
+          (dump_page_factor(node, *query) + 2) * kDumpBytesMax};
 }
 
 Result<Response> dump_page(const NodeState& node, Partition& partition, const Request& request) {

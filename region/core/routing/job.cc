@@ -1,10 +1,13 @@
 #include "region/core/routing/job.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "crdt/base/ensure.h"
+#include "region/core/operations/dump_step.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/request/arguments.h"
 #include "region/request/request_tracking.h"
 #include "region/request/request_transaction.h"
 #include "region/request/versioned.h"
@@ -36,6 +39,28 @@ bool prefetch_declared_keys(const NodeState& node, const Job& job) {
   bool waits = false;
   for (const Key& key : poll->keys) waits |= prefetch_rows(node, node.topology.placement.place(key));
   return waits;
+}
+
+// The first page of a count reads a counter, and no rows.
+storage::ScanStep step_of_keys(const NodeState& node, const Job& job) {
+  // A short page also passes the keys of other databases.
+  constexpr size_t kListedKeysMin = 64, kListedKeysMax = 512, kPassedPerListedKey = 4;
+  const auto hash = place_of(job.request);
+  if (!hash) return {};
+  const uint64_t first = node.topology.placement.first_hash(raw(job.partition));
+  const bool is_first = *hash - first < kCursorStep;
+  if (is_first && arg::MayCount::of(job.request)) return {};
+  const size_t listed = arg::PageKeys::of(job.request);
+  return step_over_keys({job.partition, is_first ? first : *hash},
+                        listed == 0
+                            ? kListedKeysMax
+                            : std::clamp(kPassedPerListedKey * listed, kListedKeysMin, kListedKeysMax));
+}
+
+[[gnu::noinline]] bool prefetch_page(const NodeState& node, const Job& job) {
+  storage::ScanStep step =
+      job.request.op == Op::keys ? step_of_keys(node, job) : step_of_dump(node, job.partition, job.request);
+  return !step.ranges.empty() && node.store.read_ahead(std::move(step));
 }
 
 // A SET that neither returns the old value nor keeps its TTL usually takes the fast path.
@@ -83,6 +108,7 @@ uint64_t line_of(const Job& job) {
 // Further keys are hashed only once the request has had to wait, so they cost nothing while data is in
 // memory.
 bool prefetch_rows(const NodeState& node, const Job& job) {
+  if (is_scan(job.request)) return prefetch_page(node, job);
   if (job.key_hash == 0) return job.request.op == Op::track && prefetch_polled_keys(node, job);
   const bool waits = prefetch_rows(node, KeyPlace{job.partition, job.key_hash}, detail_for(job.request));
   if (!waits && job.parked_for != Placed::on_disk) return false;

@@ -14,11 +14,12 @@ namespace atolldb::region {
 // Whether a request has left the router, or why it has to wait.
 enum class Placed : uint8_t {
   yes,
-  nobody,     // no coordinator takes it now
-  no_room,    // a checkpoint has to make room for writes
-  answers,    // large answers have to leave first
-  on_disk,    // the key's rows are being fetched from the disk
-  next_turn,  // other clients have their turn first
+  nobody,        // no coordinator takes it now
+  no_room,       // a checkpoint has to make room for writes
+  answers,       // large answers have to leave first
+  on_disk,       // the key's rows are being fetched from the disk
+  scan_on_disk,  // the rows of a scan's page are being fetched from the disk
+  next_turn,     // other clients have their turn first
 };
 
 struct Job {
@@ -54,8 +55,12 @@ uint64_t line_of(const Job& job);
 // Whether the connection expects an order. Requests of HTTP and of other nodes have none.
 bool is_ordered(const Job& job);
 
-// Returns true while the request should wait for the rows of its keys (prefetch.h).
+// Returns whether the request walks over a page of its partition's rows.
+inline bool is_scan(const Request& request) { return request.op == Op::keys || request.op == Op::dump; }
+// Returns true while the request should wait for the rows of its keys (prefetch.h), or of its page.
 bool prefetch_rows(const NodeState& node, const Job& job);
+inline constexpr const char* kTimedOutOnDisk =
+    "the request timed out while this node was reading from its disk; try again soon";
 
 // Returns whether the requests of this node's own clients have to wait for the security check (protection.h).
 // A starting node accepts requests before its peers have told it which protections the cluster requires.

@@ -26,7 +26,7 @@ void prefetch_front(const NodeState& node, std::map<uint64_t, Job>& lane) {
 slow::Cause cause_of_parking(Placed why) {
   if (why == Placed::nobody) return slow::Cause::replica;
   if (why == Placed::no_room) return slow::Cause::checkpoint;
-  return why == Placed::on_disk ? slow::Cause::page_fault : slow::Cause::queue;
+  return why == Placed::on_disk || why == Placed::scan_on_disk ? slow::Cause::page_fault : slow::Cause::queue;
 }
 }  // namespace
 
@@ -49,6 +49,7 @@ std::optional<Placed> ParkedRequests::blocked_by(const Job& job) const {
 
 // Returns the lane in which the job has to wait.
 std::map<uint64_t, Job>& ParkedRequests::open_lane(const Job& job) {
+  if (job.parked_for == Placed::scan_on_disk) return lanes_[page_lane_of(job)];
   const Lane own = key_lane_of(job);
   if (const auto at = lanes_.find(own); at != lanes_.end()) return at->second;
   if (job.parked_for != Placed::answers) return lanes_[shared_lane_of(job)];
@@ -113,10 +114,13 @@ bool ParkedRequests::retry_first(const Lane& lane, const Place& place) {
   work_.load.parked_bytes += bytes_of(job.request);
   ++size_;
   const bool begins_fetches = placed == Placed::on_disk && !job.has_prefetch;
+  const bool has_left_lane = placed == Placed::scan_on_disk
+                                 ? lane != page_lane_of(job)
+                                 : placed == Placed::answers && lane.second.key == 0;
   auto& jobs = open_lane(job);
   jobs.insert(std::move(taken));
   if (begins_fetches) prefetch_front(node_, jobs);
-  return placed == Placed::answers && lane.second.key == 0;  // The job has left the shared lane.
+  return has_left_lane;
 }
 
 void ParkedRequests::reject_late(const Job& job, Placed why) const {
@@ -124,9 +128,8 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
     return reject(node_, work_, job.to, Errc::busy,
                   "checkpoints do not keep up with the writes of this node; try again soon");
   if (why == Placed::answers) return reject(node_, work_, job.to, cause::kLargeReplies, kTooManyLargeReplies);
-  if (why == Placed::on_disk)
-    return reject(node_, work_, job.to, Errc::busy,
-                  "the request timed out while this node was reading from its disk; try again soon");
+  if (why == Placed::on_disk || why == Placed::scan_on_disk)
+    return reject(node_, work_, job.to, Errc::busy, kTimedOutOnDisk);
   if (why == Placed::next_turn)
     return reject(node_, work_, job.to, Errc::busy,
                   "the request timed out behind large commands for its partition; try again soon");

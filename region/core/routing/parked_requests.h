@@ -6,6 +6,7 @@
 //
 // A read that waits for large replies opens a lane for its key, so that it holds up no other key. All parked
 // requests of that key and source are then in that lane.
+// A page of a scan that waits for the disk has a lane to itself, and holds up nothing.
 
 #include <functional>
 #include <map>
@@ -40,7 +41,7 @@ class ParkedRequests {
   struct Source {
     NodeNumber via{};  // who forwarded them; 0: this node's clients
     bool weak = false;
-    uint64_t key = 0;  // This is odd for the lane of one key.
+    uint64_t key = 0;  // This is odd for the lane of one key, and even for that of one page.
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
     friend auto operator<=>(const Source&, const Source&) = default;
   };
@@ -50,6 +51,9 @@ class ParkedRequests {
   static Lane key_lane_of(const Job& job) {
     const uint64_t key = job.key_hash != 0 ? job.key_hash : 2 * static_cast<uint64_t>(job.request.op);
     return {job.partition, {job.to.via, job.to.weak, key | 1}};
+  }
+  static Lane page_lane_of(const Job& job) {
+    return {job.partition, {job.to.via, job.to.weak, 2 * (job.to.turn + 1)}};
   }
   std::map<uint64_t, Job>& open_lane(const Job& job);
 

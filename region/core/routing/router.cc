@@ -176,11 +176,16 @@ void Router::choose_way(Job&& job) {
 
 void Router::start(Job&& job, Way way, NodeNumber served_by) {
   if (way == Way::one_replica) return replica_reads_.begin(std::move(job), served_by);
-  if (unsure_.holds_back(job)) return park_or_hold(std::move(job));
-  place_or_park(std::move(job));
+  if (cold_writes_.fetch_or_follow(job)) return cold_writes_.add(std::move(job));
+  place_or_hold(std::move(job));
 }
 
 // -- Sending requests to the coordinator
+
+void Router::place_or_hold(Job&& job) {
+  if (unsure_.holds_back(job)) return park_or_hold(std::move(job));
+  place_or_park(std::move(job));
+}
 
 // No request overtakes a queued ("parked") request, so a connection's commands for a key stay in order. The
 // exception is a transaction that delays a coordinator's handover, because the queue waits for the handover.
@@ -319,8 +324,9 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     return unsure_.give_up_if_hopeless(job) ? Placed::yes : Placed::nobody;
   if (!job.request.forwarded && !window_of(channel_of(job)).try_turn(node_.now.monotonic))
     return Placed::nobody;
-  // With N = 1, programs may rely on the order of writes across keys, so writes do not wait for a prefetch.
-  if ((reads || node_.home().n > 1) && prefetch_rows(node_, job)) return Placed::on_disk;
+  // With N = 1, programs may rely on the order of writes across keys, so writes have waited in ColdWrites.
+  if ((reads || node_.home().n > 1) && prefetch_rows(node_, job))
+    return is_scan(job.request) ? Placed::scan_on_disk : Placed::on_disk;
   job.to.trace.wait_for(slow::Cause::queue, node_.now.monotonic);
   if (!retries_increment && (job.unsure || guarding_for(job) != Guarding::nothing)) {
     execute_and_keep(std::move(job), coordinator);
@@ -497,6 +503,11 @@ void Router::retry_parked() {
   unsure_.retry([this](Job& job) { return place(job); });
   release_held();
   parked_.retry([this](Job& job) { return place_again(job); });
+  if (cold_writes_.size() > 0)
+    cold_writes_.release([this](Job&& job) {
+      take_returned();  // Requests that a coordinator has handed back are older, so they are queued first.
+      place_or_hold(std::move(job));
+    });
   replica_reads_.retry();
   key_order_.release();
 }

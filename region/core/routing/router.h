@@ -14,6 +14,7 @@
 #include "region/core/coordinator/cache_evictor.h"
 #include "region/core/coordinator/coordinators.h"
 #include "region/core/replica/held_partitions.h"
+#include "region/core/routing/cold_writes.h"
 #include "region/core/routing/forward_window.h"
 #include "region/core/routing/forwarded_scripts.h"
 #include "region/core/routing/intake.h"
@@ -75,7 +76,7 @@ class Router {
   }
 
   size_t in_work() const {
-    return parked_.size() + forwarded_.size() + unsure_.size() + replica_reads_.size() +
+    return parked_.size() + cold_writes_.size() + forwarded_.size() + unsure_.size() + replica_reads_.size() +
            key_order_.waiting() + shared_reads_.keys_in_flight() + barriers_.waiting_jobs() +
            work_.load.waiting + work_.load.deferred;
   }
@@ -91,6 +92,7 @@ class Router {
   void start(Job&& job, Way way, NodeNumber served_by);
 
   // -- Sending requests to the coordinator
+  void place_or_hold(Job&& job);
   void place_or_park(Job&& job);
   void park_or_hold(Job&& job);
   Placed place(Job& job);
@@ -125,6 +127,7 @@ class Router {
   Coordinators& coordinators_;
   KnownCoordinators known_;
   ParkedRequests parked_;
+  ColdWrites cold_writes_{node_, work_, coordinators_};
   UnsureWrites unsure_;
   std::vector<ForwardWindow> windows_, weak_windows_;  // by partition; empty until the first use
   NumberMap<std::unique_ptr<Job>> forwarded_;          // by token

@@ -16,4 +16,10 @@ inline bool prefetch_rows(const NodeState& node, const KeyPlace& key,
   return node.store.prefetch({head.data(), head.size()}, detail);
 }
 
+// Returns the step of a walk that lists so many keys from this place on. Its limit of 0 bytes tells the store
+// to fetch only the first rows of each key, and summaries in place of large values.
+inline storage::ScanStep step_over_keys(const KeyPlace& from, size_t keys) {
+  return {{{crdt::key_prefix(from, {}), crdt::partition_end(from.partition)}}, keys, 0};
+}
+
 }  // namespace atolldb::region
