@@ -1,6 +1,10 @@
 #include "tests/sim/observed_store.h"
 
+#include <utility>
+
+#include "crdt/base/prng.h"
 #include "crdt/rows/row_key.h"
+#include "storage/tables/step_fetch.h"
 
 namespace atolldb::sim {
 
@@ -42,8 +46,32 @@ bool ObservedStore::begin_checkpoint(std::vector<storage::Batch::Change>&& meta,
   return true;
 }
 
+void ObservedStore::delay_scans(uint64_t seed) {
+  if (Prng(~seed).chance(1, 4)) delay_seed_ = seed;
+}
+
+bool ObservedStore::read_ahead(storage::ScanStep&& step) const {
+  return delay_seed_ && !step.ranges.empty() && delay(storage::id_of_step(step));
+}
+
+bool ObservedStore::read_log_ahead(std::span<const storage::LogPosition> records) const {
+  return delay_seed_ && !records.empty() && delay(storage::id_of_step(records));
+}
+
+// Half of all steps wait once or twice.
+bool ObservedStore::delay(uint64_t step) const {
+  constexpr size_t kRememberedStepsMax = 1U << 16;
+  const uint64_t waits = Prng(step ^ delay_seed_.value_or(0)).below(4);
+  if (waits == 0 || waits > 2) return false;
+  if (waits_.size() >= kRememberedStepsMax) waits_.clear();
+  if (waits_[step]++ >= waits) return false;
+  has_delayed_ = true;
+  return true;
+}
+
 storage::Events ObservedStore::poll() {
   storage::Events events = inner_->poll();
+  if (std::exchange(has_delayed_, false)) events.prefetched = true;
   if (facts_ && !events.failed) facts_->durable(machine_, events.durable);
   if (facts_ && events.checkpoint_done) facts_->checkpoint_done(machine_);
   return events;

@@ -1,9 +1,11 @@
 #pragma once
 // A store that tells the simulation's facts what its node commits, what became durable and what a start found
-// on the disk. Everything else goes straight through.
+// on the disk. It can also make scans wait. Everything else goes straight through.
 
 #include <functional>
+#include <map>
 #include <memory>
+#include <optional>
 
 #include "tests/sim/facts.h"
 #include "tests/storage/virtual_store.h"
@@ -24,6 +26,9 @@ class ObservedStore final : public storage::Store {
         truth_(truth) {}
 
   storage::VirtualStore& inner() { return *inner_; }
+  // Lets a quarter of all seeds make scans wait, as if their pages were on the disk. A step then waits for up
+  // to two of its calls. Nothing is drawn from the simulation's random streams.
+  void delay_scans(uint64_t seed);
 
   Status recover(const RecordVisitor& old, const RecordVisitor& apply, storage::LogRange known = {}) override;
   Result<std::vector<storage::LogPosition>> commit(storage::Batch&& batch) override;
@@ -32,6 +37,8 @@ class ObservedStore final : public storage::Store {
   void flush() override { inner_->flush(); }
   void request_sync(storage::LogPosition end) override { inner_->request_sync(end); }
   storage::Events poll() override;
+  bool read_ahead(storage::ScanStep&& step) const override;
+  bool read_log_ahead(std::span<const storage::LogPosition> records) const override;
 
   storage::Found get(BytesView key, Bytes& value) override { return inner_->get(key, value); }
   using Store::walk, Store::walk_meta;
@@ -73,6 +80,8 @@ class ObservedStore final : public storage::Store {
   storage::Usage usage() const override { return inner_->usage(); }
 
  private:
+  bool delay(uint64_t step) const;
+
   std::unique_ptr<storage::VirtualStore> inner_;
   storage::LogPosition checkpoint_at_start_;
   uint32_t machine_;
@@ -81,6 +90,9 @@ class ObservedStore final : public storage::Store {
   Probes& probes_;
   const Instant& truth_;
   bool recovered_ = false;
+  std::optional<uint64_t> delay_seed_;
+  mutable std::map<uint64_t, uint64_t> waits_;  // how often each of the delayed steps has waited
+  mutable bool has_delayed_ = false;            // since the last poll()
 };
 
 }  // namespace atolldb::sim
