@@ -59,6 +59,9 @@ class LeafCheck {
     if (after) sum_ += *after;
   }
 
+  // Lists what a checkpoint keeps (fields.h). Requires: the differing leaves have been taken.
+  void fields(auto& io) { io(at_, leaf_, sum_.high, sum_.low, whole_); }
+
  private:
   void begin_leaf() {
     sum_ = {};

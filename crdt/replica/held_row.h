@@ -15,6 +15,7 @@ struct HeldRow {
   Row row;
   bool present = false;             // The row exists in the store.
   bool changed = false;             // Its live dots or baselines have been modified.
+  bool held_value = false;          // holds_value() of the stored row
   std::optional<RowDigest> digest;  // the digest of the stored row
   DotSet context_before;
   uint64_t first_deadline = kNever;  // the stored row's earliest expiry time

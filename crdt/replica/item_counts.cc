@@ -228,6 +228,15 @@ std::optional<uint64_t> ItemCounts::stored_count(BytesView collection) const {
   return static_cast<uint64_t>(at->second.items);
 }
 
+// A count also includes the rows that have only superseded values or the timers of a field.
+uint64_t ItemCounts::known_values(const Replica& replica, BytesView collection) const {
+  const auto at = counts_.find(collection);
+  if (at == counts_.end() || tag_of(collection) == RowTag::extent) return 0;
+  const Count& count = at->second;
+  const bool are_all_values = count.first_deadline != 0 && !(count.may_have_field_ttls && replica.dated());
+  return count.stage == Stage::complete && are_all_values ? static_cast<uint64_t>(count.items) : 0;
+}
+
 std::vector<Bytes> ItemCounts::at_least(int64_t items) const {
   std::vector<Bytes> out;
   for (const auto& [collection, count] : counts_)
@@ -395,6 +404,16 @@ void ItemCounts::forget(BytesView collection) {
 }
 
 // -- counting in the background
+
+std::optional<RowRange> ItemCounts::next_rows(PartitionId partition) const {
+  if (unfinished_.empty())
+    return RowRange{std::max(survey_from_.value_or(Bytes()), partition_begin(partition)),
+                    partition_end(partition)};
+  const Bytes& collection = *unfinished_.begin();
+  const Bytes& cursor = counts_.at(collection).cursor;
+  if (cursor.empty()) return std::nullopt;
+  return RowRange{cursor, tag_end(prefix_of(collection), tag_of(collection))};
+}
 
 size_t ItemCounts::step(const Replica& replica, size_t rows_max, const std::function<bool()>& met_damage) {
   if (unfinished_.empty()) {

@@ -22,6 +22,7 @@
 #include "crdt/rows/item_writes.h"
 #include "crdt/rows/new_lives.h"
 #include "crdt/rows/row.h"
+#include "crdt/rows/rows.h"
 
 namespace atolldb::crdt {
 
@@ -55,6 +56,8 @@ class ItemCounts {
   bool is_counted(BytesView collection) const { return counts_.contains(collection); }
   // Returns the collection's count, including expired items, if that count is complete.
   std::optional<uint64_t> stored_count(BytesView collection) const;
+  // Returns a number of the collection's rows that surely hold a value (value_rows.h), which may be 0.
+  uint64_t known_values(const Replica& replica, BytesView collection) const;
 
   // The collections that have so many items, or whose count is not complete.
   std::vector<Bytes> at_least(int64_t items) const;
@@ -83,6 +86,8 @@ class ItemCounts {
 
   // -- counting in the background
   bool has_work() const { return !unfinished_.empty() || survey_from_.has_value(); }
+  // Returns the rows with which step() continues. Most collections are small, so their first step has none.
+  std::optional<RowRange> next_rows(PartitionId partition) const;
   // Counts about `rows_max` rows of one collection, or searches them for large collections. Returns the work
   // done, in rows. If `met_damage` says that a row could not be read, that collection gets no count.
   size_t step(const Replica& replica, size_t rows_max, const std::function<bool()>& met_damage);

@@ -92,6 +92,14 @@ void NamedItems::drop(Lists::iterator at) {
   lists_.erase(at);
 }
 
+std::optional<RowRange> NamedItems::next_rows() const {
+  if (unfinished_.empty()) return std::nullopt;
+  const Bytes& collection = *unfinished_.begin();
+  return RowRange{std::max(collection, lists_.at(collection).cursor),
+                  tag_end(BytesView(collection).substr(0, collection.size() - 1),
+                          static_cast<RowTag>(collection.back()))};
+}
+
 size_t NamedItems::step(Rows& rows, size_t rows_max, const std::function<bool()>& met_damage) {
   const auto at = lists_.find(*unfinished_.begin());
   const BytesView collection = at->first;

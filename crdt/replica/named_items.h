@@ -33,6 +33,8 @@ class NamedItems {
   void restart_all();
 
   bool has_work() const { return !unfinished_.empty(); }
+  // Returns the rows with which step() continues.
+  std::optional<RowRange> next_rows() const;
   // Reads about `rows_max` rows of one collection, and returns their number. If `met_damage` says that a row
   // could not be read, that collection gets no list.
   size_t step(Rows& rows, size_t rows_max, const std::function<bool()>& met_damage);

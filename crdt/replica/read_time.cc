@@ -20,7 +20,6 @@ void ReadTime::lay_over(const ReadTime& base) {
 void ReadTime::enter_key(const Replica& replica, BytesView prefix, const Row& string) {
   prefix_ = prefix;
   const auto holds_anchor = [this, &replica](const TimerScope& scope) {
-    has_checked_anchor = true;
     return is_anchored(replica, prefix_, scope);
   };
   of_key_ = Lifetimes(string, now_ms_, holds_anchor, heads_without_root(replica, prefix, string));

@@ -71,8 +71,6 @@ class ReadTime {
 
   // A key with an expiry time is read twice if the fast path of GET or INCR is tried on it.
   FastPathBackoff plain_reads, plain_increments;
-  // A read sets this if it asks for a timer's anchor, because the answer can change while the digests do not.
-  bool has_checked_anchor = false;
 
  private:
   static constexpr Lead kNoLead{};

@@ -34,28 +34,6 @@ void read_waiting(Reader& reader, PartitionId partition, WaitingRows& waiting) {
   }
 }
 
-// Returns when the last value of a stripped row expires, or 0 if the row has no value.
-uint64_t end_of_last_value(const Row& row) {
-  uint64_t until_ms = 0;
-  for (const Live& l : row.live) until_ms = std::max(until_ms, std::min(l.until_ms, l.field_until_ms));
-  return until_ms;
-}
-
-// A key exists as long as any of its values, so one item is enough. Returns 0 if no item is found quickly.
-uint64_t end_of_some_value(const KeyState& key) {
-  uint64_t until_ms = end_of_last_value(key.string());
-  for (const HeldRow& total : key.totals()) until_ms = std::max(until_ms, end_of_last_value(total.row));
-  size_t expired = 0;
-  const auto visit = [&](BytesView row_key, BytesView bytes) {
-    if (bytes == kExpiredField) return ++expired < kExpiredFieldsSearched;
-    if (holds_live(bytes)) until_ms = end_of_last_value(key.get(name_in(row_key)).value_or(Row()));
-    return until_ms == 0;
-  };
-  for (const Collection& one : kCollections)
-    if (until_ms == 0 && key.holds(one)) key.walk_items(one.tag, {}, std::cref(visit));
-  return until_ms;
-}
-
 }  // namespace
 
 Replica::Replica(PartitionId partition, const Placement& placement, Rows& rows, size_t cleared_at_once_max)
@@ -163,7 +141,6 @@ void Replica::reset() {
   remembered_.reset();
   time_.forget_key();
   counts_ = {};
-  counted_keys_.clear();
   named_ = {};
   sort_indexes_ = {};
   steps_.reset();
@@ -225,16 +202,9 @@ Type Replica::type(KeyView key) const {
   return Type::none;
 }
 
-Type Replica::type(KeyView key, uint64_t& until_ms) const {
-  if (!dated() || !check_key(key)) return type(key);
-  const KeyState state(*this, key, KeyState::to_describe);
-  if (state.type() != Type::none) until_ms = end_of_some_value(state);
-  return state.type();
-}
-
 // SCAN and DBSIZE call this function while they walk over all keys. One row decides the type of most keys.
 // Expired keys may far outnumber live keys, so this function avoids further reads for an expired key.
-std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes, uint64_t& until_ms) {
+std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
   const RowTag tag = row.name.tag;
   if (tag == RowTag::header) return Type::none;
   if (tag == RowTag::journal || tag == RowTag::extent) return std::nullopt;  // There may be very many.
@@ -246,10 +216,7 @@ std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes, ui
   if (is_item(tag) && (timed || sweeps_.find(row.prefix) != nullptr)) return std::nullopt;
   if (!timed && !is_dated(bytes)) return holds_live(bytes) ? key_type_of(tag) : Type::none;
   if (const uint64_t latest_ms = timed ? 0 : latest_deadline(bytes); latest_ms != 0) {
-    if (latest_ms > time()) {
-      until_ms = latest_ms;
-      return key_type_of(tag);
-    }
+    if (latest_ms > time()) return key_type_of(tag);
     note_passed(latest_ms);
     return Type::none;
   }
@@ -258,9 +225,7 @@ std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes, ui
   if (std::ranges::any_of(decoded.live, &Live::is_head)) return std::nullopt;  // A head needs its root.
   if (tag == RowTag::string) time_.enter_key(*this, row.prefix, decoded);
   time_.strip(*this, row.prefix, row.name, decoded);
-  if (decoded.live.empty()) return Type::none;
-  until_ms = end_of_last_value(decoded);
-  return key_type_of(tag);
+  return decoded.live.empty() ? Type::none : key_type_of(tag);
 }
 
 void Replica::remember(KeyState&& key, PlainFields&& fields) {

@@ -13,6 +13,7 @@
 // - Each row that retains a context is listed in `waiting_`.
 // - The digests, counts and indexes are derived from the rows, and store() updates them on every change. Only
 //   apply_row(), repair_leaf() and PlainItems bypass store().
+// - The key counts are updated before a key's rows are stored, and once for all rows that change together.
 // - keep_name() follows the calls of store() for a key (long_keys.h).
 
 #include <algorithm>
@@ -22,6 +23,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -33,7 +35,6 @@
 #include "crdt/deltas/conflict.h"
 #include "crdt/deltas/delta.h"
 #include "crdt/encoding/sizes.h"
-#include "crdt/replica/counted_keys.h"
 #include "crdt/replica/held_row.h"
 #include "crdt/replica/inspection.h"
 #include "crdt/replica/item_counts.h"
@@ -45,6 +46,7 @@
 #include "crdt/rows/rows.h"
 #include "crdt/rows/sort_indexes.h"
 #include "crdt/rows/sweeps.h"
+#include "crdt/rows/value_rows.h"
 #include "crdt/rows/waiting_rows.h"
 #include "crdt/sync/ahead_dots.h"
 #include "crdt/sync/leaf_digests.h"
@@ -107,8 +109,6 @@ class Replica {
   const NamedItems& named_items() const { return named_; }
   ReadTime& read_time() const { return time_; }
   ItemCounts& counts() const { return counts_; }
-  // Has one element for each database, up to the highest that was counted. An element may be null.
-  std::vector<std::unique_ptr<CountedKeys>>& counted_keys() { return counted_keys_; }
 
   // -- The state that a checkpoint stores with the rows. Restoring may return Errc::corrupt or Errc::version.
   struct Snapshot {
@@ -131,11 +131,8 @@ class Replica {
   Type type(KeyView key) const;
   // Derives a key's type from one of its rows, during a walk over all rows. The first result other than
   // Type::none is the key's type. Returns nothing if the caller must ask type() instead. Requires: the key's
-  // earlier rows have been passed to this function. If the key exists and may expire, `until_ms` gets a time
-  // before which the key does not expire.
-  std::optional<Type> type_by(const RowKeyParts& row, BytesView bytes, uint64_t& until_ms);
-  // Works like type(), and sets `until_ms` as type_by() does.
-  Type type(KeyView key, uint64_t& until_ms) const;
+  // earlier rows have been passed to this function.
+  std::optional<Type> type_by(const RowKeyParts& row, BytesView bytes);
   // This mutator implements DEL: it removes all that this replica holds of the key. `dot` must be unused.
   Result<Mutation> del(KeyView key, const Dot& dot, Hlc hlc);
   // Caches the rows that a mutator has read, so that the merge of its delta need not read them again.
@@ -199,6 +196,8 @@ class Replica {
   // row. Requires: is_quiet(); the row is not a collection item, and has no expiry times or baselines.
   void apply_row(const KeyPlace& key, BytesView row_key, const std::optional<RowDigest>& before,
                  const RowDigest& after, const Dot& dot);
+  // Records that the key with this prefix gains its first value (1), or loses its last (-1).
+  void count_key(BytesView prefix, int sign, KeyView key = {});
 
   // -- Retired nodes (docs/internals/replication.md, rule 30). Their missing dots never arrive, so no context
   // or timer waits for those dots. Checkpoints omit this state, so call retire() again after restore().
@@ -251,6 +250,9 @@ class Replica {
   // A long sync also leaves retained contexts to be trimmed.
   bool sweeping() const { return !sweeps_.empty() || (!waiting_.empty() && waiting_.any_of(retained())); }
   void sweep(size_t rows_max);
+  // These two return the rows that sweep() and count_on() read next, if those rows may be many.
+  std::optional<RowRange> next_to_sweep() const;
+  std::optional<RowRange> next_to_count() const;
   // Whether large collections still need their item count (item_counts.h) or field list (named_items.h).
   bool counting() const { return counts_.has_work() || named_.has_work(); }
   size_t count_on(size_t rows_max, const std::function<bool()>& met_damage);
@@ -374,7 +376,7 @@ class Replica {
   HeldRow hold(const At& at, const RowName& name) const;
   std::vector<HeldRow> hold_rows(const At& at, const std::vector<Part>& parts,
                                  const std::vector<DotSet>& contexts, const std::vector<DotSet>& rests,
-                                 bool whole);
+                                 bool whole, bool& holds_all_values);
   void merge(const At& at, HeldRow& held, const Part& part, const std::vector<DotSet>& contexts,
              const std::vector<DotSet>& rests, const DotSet* excluded) const;
   void merge_key(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
@@ -390,7 +392,12 @@ class Replica {
   void erase_key(const At& at);
   void forget_fences(const At& at, HeldRow& held);
   void merge_section(const Delta& delta, const SectionView& section);
-  void store(const At& at, HeldRow& held, bool caller_indexes_members = false);
+  void store(const At& at, std::span<HeldRow> rows, bool holds_all_values = false);
+  void store(const At& at, HeldRow& held) { store(at, {&held, 1}); }
+  void store_row(const At& at, HeldRow& held, bool caller_indexes_members);
+  void count_change(const At& at, std::span<const HeldRow> rows, bool are_all);
+  bool has_other_value(const At& at, const RowFilter& is_changed, size_t changed, BytesView last,
+                       bool is_loss) const;
   void keep_name(BytesView prefix, KeyView key = {}) {
     if (is_of_long_key(prefix) && !is_copy_) update_name(rows_, prefix, key);
   }
@@ -432,7 +439,6 @@ class Replica {
 
   LeafDigests digests_;
   mutable ItemCounts counts_;
-  std::vector<std::unique_ptr<CountedKeys>> counted_keys_;
   NamedItems named_;
   mutable SortIndexes sort_indexes_;
 

@@ -149,8 +149,8 @@ void Replica::erase_key(const At& at) {
   for (HeldRow& held : erased) {
     held.row = {};
     held.changed = true;
-    store(at, held);
   }
+  store(at, erased, items <= items_max);
 }
 
 // The sender has these ranges' fences even if its version vector lacks them, so their dots are returned.

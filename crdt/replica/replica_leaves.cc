@@ -82,7 +82,6 @@ LeafDigests::Checked Replica::check(size_t rows_max, size_t bytes_max) {
   for (const uint32_t leaf : out.differing) counts_.restart_leaf(*this, leaf);
   if (out.differing.empty()) return out;
   named_.restart_all();
-  counted_keys_.clear();
   return out;
 }
 
@@ -127,6 +126,7 @@ bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
   const bool lacks_only_names = !outvoted && own.sum == digests_.leaf(leaf) && !own.nameless.empty();
   if (lacks_only_names && std::ranges::none_of(own.nameless, is_offered)) return false;
   if (!repair_rows(leaf, clock, whole, others, outvoted)) return false;
+  digests_.forget_key_counts();
   walk_names(rows_, digests_, leaf, [&names](BytesView place, BytesView) {
     if (const std::optional<Bytes> prefix = prefix_named_at(place)) names.try_emplace(*prefix);
     return true;
@@ -149,7 +149,6 @@ bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
     bool missing = false;
   };
   ensure(!steps_, "a merge in steps ends before a repair");
-  counted_keys_.clear();
   counts_.restart_leaf(*this, leaf);
   named_.restart_all();
   std::map<Bytes, std::optional<RowDigest>, std::less<>> own;
@@ -261,7 +260,7 @@ bool Replica::may_lack(const DotSet& clock, const std::vector<std::pair<BytesVie
 }
 
 void Replica::recount(uint32_t leaf) {
-  counted_keys_.clear();
+  digests_.forget_key_counts();
   counts_.restart_leaf(*this, leaf);
   // No replica has these names, so the keys could never be listed, synced or backed up again.
   for (const Bytes& prefix : survey_leaf(rows_, digests_, leaf).nameless) {

@@ -179,6 +179,7 @@ void note_stored_times(HeldRow& held) {
 void decode_to_write(HeldRow& held, BytesView bytes) {
   held.present = true;
   held.row = decode_stored(held.name, bytes);
+  held.held_value = holds_value(held.name.tag, held.row);
   held.digest = digest_of_row(held.row_key, held.name.tag, bytes);
   held.context_before = held.row.context;
   if (is_dated(bytes)) note_stored_times(held);
@@ -191,6 +192,7 @@ bool hold_as_emptied(HeldRow& held, BytesView bytes, const Part& part, const See
   const std::optional<Dot> dot = collection_type(part.name.tag).plain_dot(bytes);
   if (!dot || !seen.contains(*dot) || find(part.live, *dot) != nullptr) return false;
   held.present = held.changed = true;
+  held.held_value = key_type_of(part.name.tag) != Type::none;
   held.digest = row_digest_of(held.row_key, bytes.substr(0, bytes.size() - kPlainRowTail.size()));
   return true;
 }
@@ -296,7 +298,7 @@ HeldRow Replica::hold(const At& at, const RowName& name) const {
 // false for parts from a sync, where a header's part does not imply that the items' totals are removed.
 std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& parts,
                                         const std::vector<DotSet>& contexts, const std::vector<DotSet>& rests,
-                                        bool whole) {
+                                        bool whole, bool& holds_all_values) {
   std::vector<HeldRow> out;
   const bool clears =
       !parts.empty() && parts.front().name.tag == RowTag::header && !adds_nothing(parts.front());
@@ -304,11 +306,12 @@ std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& p
   if (remembered_ && remembered_->prefix == at.prefix && !(clears && remembered_->item_rows)) {
     out = std::move(remembered_->rows);
     knows_strings = true;
-    knows_items = !remembered_->item_rows;
+    holds_all_values = knows_items = !remembered_->item_rows;
   } else if (clears) {
     knows_strings = true;
     const ItemsHeld held = walk_to_clear(*this, at.prefix, cleared_at_once_max_, out);
     knows_items = held == ItemsHeld::all;
+    holds_all_values = held != ItemsHeld::none;
     if (held == ItemsHeld::none) {
       DotSet seen = parts.front().extra;
       if (parts.front().context != Part::kNoContext) seen.join(contexts[parts.front().context]);
@@ -429,7 +432,8 @@ void Replica::merge_rows(const At& at, const std::vector<DotSet>& contexts, cons
   std::vector<DotSet> rests(contexts.size());
   for (size_t i = 0; i < contexts.size(); ++i)
     if (!in_staged_chunk_ && !known.covers(contexts[i])) rests[i] = minus(contexts[i], known);
-  std::vector<HeldRow> rows = hold_rows(at, parts, contexts, rests, joins != nullptr);
+  bool holds_all_values = false;
+  std::vector<HeldRow> rows = hold_rows(at, parts, contexts, rests, joins != nullptr, holds_all_values);
   std::vector<SortTree::Change> members;
   if (!is_copy_) list_members(rows_, at.prefix, rows, false, members);
 
@@ -467,13 +471,19 @@ void Replica::merge_rows(const At& at, const std::vector<DotSet>& contexts, cons
   if (joins != nullptr) clock_.join(*joins);
   if (!is_copy_ && !parts.empty() && (joins == nullptr || parts.front().name.tag != RowTag::header))
     note_late_items(rows_, at.prefix, rows);
-  for (HeldRow& row : rows) store(at, row, true);
+  count_change(at, rows, holds_all_values);
+  for (HeldRow& row : rows) store_row(at, row, true);
   if (!is_copy_) list_members(rows_, at.prefix, rows, true, members);
   sort_indexes_.note_changes(rows_, at.prefix, std::move(members));
   keep_name(at.prefix, at.key);
 }
 
-void Replica::store(const At& at, HeldRow& held, bool caller_indexes_members) {
+void Replica::store(const At& at, std::span<HeldRow> rows, bool holds_all_values) {
+  count_change(at, rows, holds_all_values);
+  for (HeldRow& held : rows) store_row(at, held, false);
+}
+
+void Replica::store_row(const At& at, HeldRow& held, bool caller_indexes_members) {
   Row& row = held.row;
   if (!row.context.empty()) row.context.subtract(retained());
   if (!retired_.empty() && !row.context.empty())

@@ -146,6 +146,12 @@ void Replica::sweep(size_t rows_max) {
   sweep_key(sweeps_.all().begin()->first, rows_max);
 }
 
+std::optional<RowRange> Replica::next_to_sweep() const {
+  if (sweeps_.empty()) return std::nullopt;
+  const auto& [prefix, sweep] = *sweeps_.all().begin();
+  return RowRange{std::max(sweep.cursor, items_begin(prefix)), key_end(prefix)};
+}
+
 void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
   remembered_.reset();
   const Sweep& sweep = sweeps_.all().at(prefix);
@@ -170,13 +176,17 @@ void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
     const Bytes from = sweep.cursor < begin ? begin : sweep.cursor + '\0';
     if (from < end && looked_at < rows_max) rows_.walk(from, end, std::cref(visit));
   }
-  for (HeldRow& held : cleared) store(at, held);
+  store(at, cleared);
   keep_name(at.prefix);
   sweeps_.advance(prefix, std::move(last));
   if (looked_at < rows_max || canary("sweep_ends_early")) {
     counts_.drop_uncleared(prefix);
     sweeps_.end_pass(prefix);
   }
+}
+
+std::optional<RowRange> Replica::next_to_count() const {
+  return counts_.has_work() ? counts_.next_rows(partition_) : named_.next_rows();
 }
 
 size_t Replica::count_on(size_t rows_max, const std::function<bool()>& met_damage) {

@@ -15,6 +15,11 @@ namespace atolldb::crdt {
 struct Delta;
 struct SectionView;
 
+// The rows with from <= key < to.
+struct RowRange {
+  Bytes from, to;
+};
+
 class Rows {
  public:
   using Visitor = std::function<bool(BytesView key, BytesView row)>;

@@ -9,6 +9,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/rows/long_keys.h"
 #include "crdt/rows/row_type.h"
+#include "crdt/rows/value_rows.h"
 
 namespace atolldb::crdt {
 
@@ -104,6 +105,12 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   Bytes last = scrub_.at();
   std::vector<Bytes> long_keys;  // The first rows of these keys lie in this step.
   Bytes named;                   // the prefix of the latest long key whose name was found
+  bool is_key_open = false;      // The key of `last` began in this step, and has shown no value yet.
+  uint32_t last_leaf = 0;
+  const auto count_key = [&](BytesView prefix) {
+    is_key_open = false;
+    if (const std::optional<uint8_t> counter = counter_of(rows, prefix)) keys_.note_scrubbed(*counter, 1);
+  };
   if (!idle_known_ && last.empty()) idle_ = zero_for_each_leaf<uint64_t>();
   const auto show = [&](BytesView key, BytesView bytes) {
     if (out.rows == rows_max || bytes_seen >= bytes_max) return all = false;
@@ -114,7 +121,11 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
     const uint32_t leaf = placement_.leaf_of(row->place.hash);
     const std::optional<RowDigest> sized = digest_of_row(key, row->name.tag, bytes);
     if (!is_reply_record(row->key)) sizes_.note_scrubbed(row->key.database(), bytes_of(sized));
-    if (is_of_long_key(key) && !last.starts_with(row->prefix)) long_keys.emplace_back(row->prefix);
+    if (!last.starts_with(row->prefix)) {
+      is_key_open = true;
+      if (is_of_long_key(key)) long_keys.emplace_back(row->prefix);
+    }
+    if (is_key_open && holds_value(row->name, bytes)) count_key(row->prefix);
     std::optional<Digest> digest = sized;
     if (is_of_long_key(key) && named != row->prefix) {
       if (const std::optional<Key> name = find_key(rows, row->prefix)) {
@@ -126,7 +137,7 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
     }
     scrub_.show(leaf, digest, leaves());
     out.bytes += key.size() + bytes.size();
-    out.leaf = leaf;
+    last_leaf = leaf;
     if (row_type(row->name.tag).may_hold_old_baselines(bytes))
       if (const uint64_t old = old_baselines(decode_stored(row->name, bytes)); old != 0) {
         rows.note_old_baselines(key, old);
@@ -138,6 +149,10 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   rows.walk(next_to_check(), partition_end(partition_), std::cref(show));
   for (const Bytes& prefix : long_keys)
     if (has_digested_row(rows, prefix)) sizes_.note_scrubbed(key_in(prefix).database(), name_bytes(prefix));
+  if (is_key_open && !all)
+    if (const BytesView prefix = parse_row_key(last)->prefix; has_value_row(rows, prefix)) count_key(prefix);
+  scrubbed_bytes_.add(last_leaf, out.bytes);
+  out.so_far = scrubbed_bytes_;
   scrub_.reach(std::move(last));
   if (all) scrub_.end(leaves());
   out.differing = scrub_.take_differing();
@@ -145,6 +160,8 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   if (!all) return out;
   scrub_ = {};
   sizes_.end_scrub();
+  keys_.end_scrub();
+  scrubbed_bytes_ = {};
   idle_known_ = true;
   return out;
 }
@@ -182,6 +199,32 @@ void LeafDigests::read(Reader& reader) {
   for (const Digest& leaf : leaves()) root_ += leaf;
   idle_known_ = false;
   restore_sizes({});
+  keys_.restore({}, root_ == Digest());
+}
+
+// Unknown idle sums are not stored, so the scrub has to compute them from the first row again.
+LeafDigests::ScrubImage LeafDigests::scrub_image() const {
+  ScrubImage out;
+  out.checked_ms = checked_ms_;
+  out.keys = keys_.image();
+  if (out.keys.empty() && keys_.of(0)) out.keys.push_back(0);
+  if (!idle_known_ || !has_begun_check()) return out;
+  out.check = scrub_;
+  out.scrubbed_sizes = sizes_.scrubbed_image();
+  out.scrubbed_keys = keys_.scrubbed_image();
+  out.bytes = scrubbed_bytes_;
+  return out;
+}
+
+void LeafDigests::restore_scrub(ScrubImage&& image) {
+  checked_ms_ = image.checked_ms;
+  keys_.restore(image.keys, root_ == Digest());
+  const std::optional<RowKeyParts> position = parse_row_key(image.check.at());
+  if (!idle_known_ || !position || position->place.partition != partition_) return;
+  scrub_ = std::move(image.check);
+  sizes_.restore_scrubbed(image.scrubbed_sizes);
+  keys_.restore_scrubbed(image.scrubbed_keys);
+  scrubbed_bytes_ = image.bytes;
 }
 
 Bytes LeafDigests::Snapshot::encode_idle_sums() const {

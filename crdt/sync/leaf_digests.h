@@ -9,6 +9,7 @@
 //   baselines, its *idle sum*.
 // - A checkpoint of an older version lacks the idle sums. The scrub then recomputes them. Until the scrub
 //   ends, the sums cover only the rows that it has read.
+// - The scrub's second key count covers the keys whose prefixes lie at or before the scrub's position.
 
 #include <optional>
 #include <vector>
@@ -22,6 +23,7 @@
 #include "crdt/rows/rows.h"
 #include "crdt/sync/database_sizes.h"
 #include "crdt/sync/key_sizes.h"
+#include "crdt/sync/scrubbed_bytes.h"
 #include "crdt/sync/shared_vector.h"
 
 namespace atolldb::crdt {
@@ -72,6 +74,13 @@ class LeafDigests {
   const DatabaseSizes& sizes() const { return sizes_; }
   KeySizes& key_sizes() { return key_sizes_; }
   void restore_sizes(const std::vector<uint64_t>& image) { sizes_.restore(image, root_ == Digest()); }
+  // Records that a key gains its first value (1), or loses its last (-1). See value_rows.h for the `counter`.
+  void account_key(BytesView prefix, uint8_t counter, int sign) {
+    keys_.change(counter, sign, prefix <= scrub_.at());
+  }
+  // Returns the number of keys that hold a value, or nothing until the scrub has counted them.
+  std::optional<uint64_t> keys(uint8_t counter) const { return keys_.of(counter); }
+  void forget_key_counts() { keys_.forget(has_begun_check()); }
   void set_leaf(uint32_t leaf, const Digest& digest);
   // Updates the leaf's idle sum when old_baselines() of a row changes from `before` to `after`.
   void account_idle(uint32_t leaf, BytesView row_key, uint64_t before, uint64_t after);
@@ -81,13 +90,17 @@ class LeafDigests {
   struct Checked {
     std::vector<uint32_t> differing;  // leaves whose rows are missing, or older than what was written
     size_t rows = 0, bytes = 0;
-    uint32_t leaf = 0;  // the leaf of the step's last row
-    bool all = false;   // The step has reached the last row, and the next step begins with the first.
+    ScrubbedBytes so_far;  // This includes the partition's earlier steps.
+    bool all = false;      // The step has reached the last row, and the next step begins with the first.
   };
   // Takes one step of the scrub, which ends at whichever limit it reaches first.
   Checked check(Rows& rows, size_t rows_max, size_t bytes_max);
   // Returns the row key at which the next step begins.
   Bytes next_to_check() const;
+  bool has_begun_check() const { return !scrub_.at().empty(); }
+  // The wall time at which the scrub has last reached the partition's end, or 0.
+  uint64_t checked_ms() const { return checked_ms_; }
+  void note_checked(uint64_t now_ms) { checked_ms_ = now_ms; }
 
   // -- Checkpoints. The idle sums (see above) are stored separately, because older versions cannot read them.
   // A snapshot copies no digests, and any thread may encode it.
@@ -103,6 +116,18 @@ class LeafDigests {
   // Requires: this object is new. The idle sums and the sizes are unknown afterwards.
   void read(Reader& reader);
   Status restore_idle_sums(BytesView bytes);
+  // The key counts and the state of the scrub. They are valid only with the rows of the same checkpoint.
+  struct ScrubImage {
+    uint64_t checked_ms = 0;
+    std::vector<uint64_t> keys;  // This is empty if the counts are unknown.
+    LeafCheck check;
+    std::vector<uint64_t> scrubbed_sizes, scrubbed_keys;
+    ScrubbedBytes bytes;
+    void fields(auto& io) { io(checked_ms, keys, check, scrubbed_sizes, scrubbed_keys, bytes); }
+  };
+  ScrubImage scrub_image() const;
+  // Requires: the idle sums and the sizes have been restored.
+  void restore_scrub(ScrubImage&& image);
 
  private:
   static int64_t bytes_of(const std::optional<RowDigest>& row) { return row ? row->bytes : 0; }
@@ -123,7 +148,9 @@ class LeafDigests {
   SharedVector<uint64_t> idle_;
   bool idle_known_ = true;
   LeafCheck scrub_;
-  DatabaseSizes sizes_;
+  ScrubbedBytes scrubbed_bytes_;
+  uint64_t checked_ms_ = 0;
+  DatabaseSizes sizes_, keys_;
   KeySizes key_sizes_;
 };
 

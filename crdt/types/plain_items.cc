@@ -189,6 +189,7 @@ class PlainItems::OfKey {
   }
 
   void merge(Replica& replica, std::vector<PlainPart>& parts, const Dot& dot) {
+    count_key(replica, parts);
     replica.clock_.insert(dot);
     replica.remembered_.reset();
     replica.time_.forget_key();
@@ -205,6 +206,22 @@ class PlainItems::OfKey {
   }
 
  private:
+  // Does the work of Replica::count_change(). Every plain row holds a value.
+  void count_key(Replica& replica, const std::vector<PlainPart>& parts) const {
+    const auto was_stored = [](const PlainPart& part) { return part.before.digest.has_value(); };
+    const bool had = std::ranges::any_of(parts, was_stored);
+    if (had == std::ranges::any_of(parts, [](const PlainPart& part) { return !part.live.empty(); })) return;
+    const auto is_changed = [&parts](const RowName& name) {
+      return std::ranges::binary_search(parts, name, {}, &PlainPart::name);
+    };
+    const Replica::Remembered* known = replica.remembered_.get();
+    const bool has_other_value =
+        known != nullptr && !known->item_rows && known->prefix == at_.prefix
+            ? std::ranges::any_of(known->rows, &HeldRow::held_value)
+            : replica.has_other_value(at_, std::cref(is_changed), parts.size(), parts.back().row_key, had);
+    if (!has_other_value) replica.count_key(at_.prefix, had ? -1 : 1, at_.key);
+  }
+
   bool read_row(BytesView key, ReplacedItem& item) {
     if (!replica_.rows_.get(key, stored_)) return true;
     const std::optional<LoneItem> old = read_lone_item(tag_, stored_);

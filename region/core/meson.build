@@ -119,6 +119,7 @@ region_core_with_canaries = files(
   'state/pending_buffer.cc',
   'state/store_rows.cc',
   'state/write_windows.cc',
+  'operations/count_keys.cc',
   'operations/read_keys.cc',
   'routing/settler.cc',
   'scheduler/commit_records.cc',

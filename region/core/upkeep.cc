@@ -10,11 +10,11 @@ namespace atolldb::region {
 namespace {
 constexpr size_t kForgetASecond = 20'000;
 constexpr size_t kForgetAtOnce = 2'000;
-constexpr size_t kIndexLooksATick = 64, kIndexRowsATick = 512;
+constexpr size_t kIndexLooksAStep = 64;
+constexpr Duration kIndexEvery = Duration::millis(1);
 constexpr size_t kTrimmedATick = 256;  // The unit is a block of a change index.
 constexpr size_t kEvictedAStep = 32, kEvictedBesideClients = 8;
 constexpr uint64_t kFeedHourMs = 3'600'000;
-constexpr size_t kCountedAStep = 1024;  // rows
 constexpr Duration kCountEvery = Duration::millis(4);
 // While a checkpoint runs, deleting large collections may erase only this many rows, so that most of the
 // active memtable stays free for requests.
@@ -44,6 +44,8 @@ void Upkeep::step() {
   if (node_.now.monotonic >= next_index_walk_) walk_expiry_index();
   if (node_.now.monotonic >= next_eviction_) evict();
   if (node_.now.monotonic >= next_count_) count_items();
+  if (node_.now.monotonic >= next_indexing_) index_conflicts();
+  if (node_.now.monotonic >= scrub_.next_step()) scrub_.step();
 }
 
 void Upkeep::tick() {
@@ -51,7 +53,7 @@ void Upkeep::tick() {
   comparisons_.tick();
   work_.kept_replies.expire(node_.now.monotonic);
   if (knows_its_data()) expiry_surveys_.tick(wake_);
-  index_conflicts();
+  if (next_indexing_ == Instant::never()) index_conflicts();
   spill_snapshots();
   if (node_.topology.feed_hours != 0) trim_changes();
   if (node_.now.monotonic >= next_survey_) survey();
@@ -128,6 +130,11 @@ void Upkeep::sweep() {
     if (at == sweeping_.end()) at = sweeping_.begin();
     swept_ = *at;
     Partition& partition = *partitions_.at(swept_);
+    if (const auto rest = partition.data().next_to_sweep();
+        rest && !sweep_windows_.admit_step(node_.store, *rest)) {
+      next_sweep_ = node_.now.monotonic + ScanWindows::kLookAgain;
+      return;
+    }
     if (partition.data().sweeping() && partition.sweep(rows)) swept_in_checkpoint_ += rows;
     if (!partition.data().sweeping()) sweeping_.erase(swept_);
     sweep_pace_.spend(rows);
@@ -168,20 +175,32 @@ void Upkeep::evict() {
 }
 
 // Builds the conflict indexes, a few partitions at a time. A partition with a complete index costs one check.
+// A busy node takes one step in each period of its LoopLoad.
 void Upkeep::index_conflicts() {
   indexing_ = false;
+  next_indexing_ = Instant::never();
   if (!knows_its_data() || !node_.store.has_room() || !held_.half_merged.empty()) return;
   size_t looked_at = 0;
   auto at = partitions_.lower_bound(indexed_);
-  for (size_t i = 0; i < std::min(kIndexLooksATick, partitions_.size()) && looked_at < kIndexRowsATick; ++i) {
+  for (size_t i = 0; i < std::min(kIndexLooksAStep, partitions_.size()) && looked_at < kIndexedAStep; ++i) {
     if (at == partitions_.end()) at = partitions_.begin();
+    if (const auto rest = at->second->conflicts.next_rows();
+        rest && !index_windows_.admit_step(node_.store, *rest)) {
+      indexing_ = true;
+      indexed_ = at->first;
+      next_indexing_ = node_.now.monotonic + ScanWindows::kLookAgain;
+      return;
+    }
     if (!at->second->conflicts.is_built(node_.own.start))
-      looked_at += at->second->index_conflicts(kIndexRowsATick - looked_at);
+      looked_at += at->second->index_conflicts(kIndexedAStep - looked_at);
     const bool whole = at->second->conflicts.whole();
     indexing_ = indexing_ || !whole;
     indexed_ = PartitionId{static_cast<uint16_t>(raw(at->first) + (whole ? 1 : 0))};
     if (whole) ++at;
   }
+  if (!indexing_) return;
+  index_load_.measure(node_.now.monotonic, node_.host.idle_time());
+  next_indexing_ = node_.now.monotonic + (index_load_.is_busy() ? LoopLoad::kPeriod : kIndexEvery);
 }
 
 // Counts the items of large collections, round robin by partition. A damaged row that the count finds is left
@@ -195,6 +214,11 @@ void Upkeep::count_items() {
     if (at == partitions_.end()) at = partitions_.begin();
     Partition& partition = *at->second;
     while (work < kCountedAStep && partition.data().counting()) {
+      if (const auto rest = partition.data().next_to_count();
+          rest && !count_windows_.admit_step(node_.store, *rest)) {
+        next_count_ = node_.now.monotonic + ScanWindows::kLookAgain;
+        return;
+      }
       work +=
           partition.data().count_on(kCountedAStep - work, [&] { return held_.damaged.erase(at->first) > 0; });
       partition.note_changed();

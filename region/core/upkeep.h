@@ -15,6 +15,7 @@
 #include "region/core/repair/scrub.h"
 #include "region/core/replica/partition.h"
 #include "region/core/stale_deadlines.h"
+#include "region/core/state/background_scans.h"
 #include "region/core/state/node_state.h"
 
 namespace atolldb::region {
@@ -44,7 +45,8 @@ class Upkeep {
 
   // Steps that are due before the next tick; step() takes them.
   Instant next_step() const {
-    return std::min({next_sweep_, next_removal_, next_index_walk_, next_eviction_, next_count_});
+    return std::min({next_sweep_, next_removal_, next_index_walk_, next_eviction_, next_count_,
+                     next_indexing_, scrub_.next_step()});
   }
   void step();
   void tick();
@@ -55,12 +57,17 @@ class Upkeep {
   void forget_old_ids(storage::Batch& batch);
   void forget_surplus_ids();
 
-  void note_checkpoint() { swept_in_checkpoint_ = 0; }
+  void note_checkpoint() {
+    swept_in_checkpoint_ = 0;
+    scrub_.note_checkpoint();
+  }
   ExpirySurveys& expiry_surveys() { return expiry_surveys_; }
   Scrub& scrub() { return scrub_; }
   Comparisons& comparisons() { return comparisons_; }
 
  private:
+  static constexpr size_t kIndexedAStep = 512, kCountedAStep = 1024;  // rows
+
   bool knows_its_data() const { return !node_.own.joining && node_.held.damaged.empty(); }
   void survey();
   void look_for_sweeps();
@@ -84,11 +91,16 @@ class Upkeep {
   Instant next_sweep_ = Instant::never();
   std::set<PartitionId> sweeping_;
   CleanupPace sweep_pace_;
+  ScanWindows sweep_windows_{node_.clears.rows_a_step};
   PartitionId swept_{};             // last; the next one in the order is due
   size_t swept_in_checkpoint_ = 0;  // rows, since the one that runs began
   PartitionId indexed_{};           // whose index of conflicts is looked at next
   bool indexing_ = false;           // it was not whole
+  Instant next_indexing_ = Instant::never();
+  ScanWindows index_windows_{kIndexedAStep};
+  LoopLoad index_load_;
   Instant next_count_ = Instant::never();
+  ScanWindows count_windows_{kCountedAStep, kCountedAStep << 10};
   PartitionId counted_{};  // whose collections were counted last
   Removals removals_;
   Instant next_removal_;

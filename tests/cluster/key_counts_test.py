@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""DBSIZE uses cached counts, and must agree with KEYS, which walks all keys."""
+"""DBSIZE reads counters, and must agree with KEYS, which walks all keys."""
 
 import random
 import time
@@ -65,6 +65,16 @@ class KeyCounts(ClusterTest):
         self.assertEqual(pipeline(shop, "AUTH shop password-of-shop", "SET shop v", "DBSIZE")[-1], 1)
         self.assertEqual(pipeline(client, "MULTI", "DEL 0", "DBSIZE", "SET 0 v", "EXEC")[-1][1], 1500)
         self.assertEqual(client.call("EVAL", "redis.call('DEL', 0) return redis.call('DBSIZE')", 1, 0), 1500)
+
+    def test_partitions_that_are_too_large_to_list(self) -> None:
+        large, small = self.connect(6), self.connect(7, keys=10)
+        for first in range(0, 24_000, 1000):
+            self.assertEqual(insist(large, "MSET", *(first + i // 2 for i in range(2000))), "OK")
+        large.call("SADD", "large", *range(5000))
+        self.assertEqual(pipeline(large, "DBSIZE", "DEL large 0", "DBSIZE"), [24_001, 2, 23_999])
+        small.call("PEXPIRE", 0, 20)
+        wait_until("the key has expired", lambda: small.call("EXISTS", 0) == 0)
+        self.assertEqual(small.call("DBSIZE"), 9)
 
     def test_a_page_of_scan_follows_its_count(self) -> None:
         client = self.connect(5, keys=600)

@@ -19,6 +19,7 @@
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
 #include "crdt/types/zsets/zsets.h"
+#include "tests/crdt/key_counts.h"
 #include "tests/crdt/map_rows.h"
 
 namespace atolldb::crdt {
@@ -339,6 +340,7 @@ class KeyFenceHistory {
       forget(site);
       judge(site);
       require_of_fences(site.replica.digest() == sites_.front().replica.digest(), "the digests differ");
+      require_of_fences(counts_its_keys(site.replica, site.rows), "a key count is wrong");
       require_of_fences(site.replica.check(SIZE_MAX, SIZE_MAX).differing.empty(), "a digest is wrong");
       const auto has_fences = [&site](const Key& key) { return site.replica.is_fenced(key); };
       require_of_fences(site.replica.is_quiet(keys_.front()) && std::ranges::none_of(keys_, has_fences),

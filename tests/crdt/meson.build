@@ -7,7 +7,7 @@ crdt_model_lib = static_library('crdt_model', 'key_fence_history.cc', 'list_hist
 crdt_model_dep = declare_dependency(link_with: crdt_model_lib, dependencies: crdt_dep)
 
 # One program, so that what they all include is compiled once a batch; each file is a test of its own.
-crdt_tests = ['anchors', 'backup', 'codec', 'conflicts', 'containers', 'counts', 'databases', 'decimal', 'difference', 'dot_set', 'exchange', 'exhaustive', 'fences', 'field_ttls', 'floors', 'golden', 'hazards', 'hlc', 'journal', 'key_fences', 'laws', 'leaf_check', 'list', 'lives', 'long_names', 'map', 'model',
+crdt_tests = ['anchors', 'backup', 'codec', 'conflicts', 'containers', 'counts', 'databases', 'decimal', 'difference', 'dot_set', 'exchange', 'exhaustive', 'fences', 'field_ttls', 'floors', 'golden', 'hazards', 'hlc', 'journal', 'key_counts', 'key_fences', 'laws', 'leaf_check', 'list', 'lives', 'long_names', 'map', 'model',
   'merges', 'new_life', 'plain', 'plain_items', 'removed_rows', 'replica', 'restore', 'sections', 'sparse', 'stream', 'sweep', 'timers', 'wire', 'zset']
 crdt_test_sources = []
 foreach name : crdt_tests

@@ -11,6 +11,7 @@
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
 #include "tests/crdt/clear.h"
+#include "tests/crdt/key_counts.h"
 #include "tests/crdt/map_rows.h"
 
 namespace atolldb::crdt {
@@ -29,6 +30,7 @@ struct Site {
       REQUIRE(replica.apply(*found->delta));
     else
       --counter;
+    if (rows.rows.size() < 40) CHECK(counts_its_keys(replica, rows));
     return std::move(found).value();
   }
   Mutation set(BytesView k, BytesView v) {

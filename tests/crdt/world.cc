@@ -12,6 +12,7 @@
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
 #include "tests/crdt/clear.h"
+#include "tests/crdt/key_counts.h"
 #include "tests/crdt/records_of.h"
 
 namespace atolldb::crdt {
@@ -195,6 +196,7 @@ bool World::step(const Action& action) {
       break;
   }
   if (done) check(action.at);
+  if (!counts_its_keys(site.replica, site.rows)) fail("a key count is wrong");
   if (!site.replica.check(3, SIZE_MAX).differing.empty())
     fail("rows are not those that the digests speak of");
   return done;

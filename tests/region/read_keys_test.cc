@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
@@ -69,9 +70,9 @@ TEST_CASE("keys: a page runs out of steps within a key, the key is listed once",
   CHECK(listed == keys);
 }
 
-TEST_CASE("keys: a count follows writes and expiry, and walks only the changed leaves", "[region]") {
+TEST_CASE("keys: a count follows writes and expiry, and lists only what it cannot count", "[region]") {
   atolldb::testing::CoordinatorRig at;
-  at.node.host.walked_max = GENERATE(as<size_t>(), 1, 3, 2048);
+  at.node.host.walked_max = GENERATE(as<size_t>(), 1, 3, 32, 2048);
   crdt::Replica& data = at.partition.data();
   Prng dice(at.node.host.walked_max);
   Dot dot{at.dot.actor, 0};
@@ -91,24 +92,20 @@ TEST_CASE("keys: a count follows writes and expiry, and walks only the changed l
     at.node.held.rows.drain(batch);
     at.commit(std::move(batch));
   };
-  int64_t rows = 0;
   // Each page may count with a chance of `thirds` in three, as if some coordinators were older.
   const auto count = [&](uint32_t thirds, bool writes = false) {
     size_t keys = 0;
-    rows = 0;
     region::Request request{.op = region::Op::keys};
     do {
       region::arg::MayCount::set(request, dice.chance(thirds, 3));
       const region::Response page = region::read_keys(at.node, at.partition, request).value();
       keys += page.hidden + page.values.size() / 2;
-      rows += page.number >> kDatabases;
       request.args = {page.value};
       if (writes && dice.chance(1, 8)) write();
     } while (!request.args[0].empty());
     return keys;
   };
   data.set_time(1000);
-  data.counted_keys().push_back(std::make_unique<crdt::CountedKeys>());
   for (int i = 0; i < 1500; ++i) write();
   for (int round = 0; round < 30; ++round) {
     data.set_time(data.time() + dice.below(5) - 1);
@@ -117,7 +114,37 @@ TEST_CASE("keys: a count follows writes and expiry, and walks only the changed l
     const size_t listed = count(0);
     REQUIRE(count(2) == listed);
     REQUIRE(count(3) == listed);
-    REQUIRE(count(3) == listed);
-    REQUIRE(rows == 0);
   }
+}
+
+TEST_CASE("keys: a partition is counted in one page, expired and deleted keys are left out", "[region]") {
+  atolldb::testing::CoordinatorRig at;
+  at.node.host.walked_max = 8;
+  crdt::Replica& data = at.partition.data();
+  uint64_t counter = 0;
+  const auto next_dot = [&] { return Dot{at.dot.actor, ++counter}; };
+  const auto apply = [&](const Result<crdt::Mutation>& mutation) {
+    data.apply(*mutation->delta);
+    storage::Batch batch;
+    at.node.held.rows.drain(batch);
+    at.commit(std::move(batch));
+  };
+  region::Request request{.op = region::Op::keys};
+  region::arg::MayCount::set(request, true);
+  const auto first_page = [&] { return region::read_keys(at.node, at.partition, request).value(); };
+  data.set_time(1000);
+  for (int i = 0; i < 200; ++i) apply(crdt::strings::set(data, std::to_string(i), "v", next_dot(), {}));
+  std::vector<Bytes> members;
+  while (members.size() <= at.node.clears.at_once_max) members.push_back(std::to_string(members.size()));
+  apply(crdt::sets::add(data, "large", {members.begin(), members.end()}, next_dot(), {}));
+  apply(crdt::set_deadline(data, "0", 1010, next_dot(), crdt::Hlc::from_wall(1000)));
+  CHECK(first_page().hidden == 201);
+  CHECK(first_page().value.empty());
+  data.set_time(1010);
+  CHECK(first_page().hidden == 200);
+  for (apply(data.del("large", next_dot(), {})); data.sweeping(); at.partition.sweep(500))
+    REQUIRE(first_page().hidden == 199);
+  CHECK(first_page().hidden == 199);
+  data.digests().forget_key_counts();
+  CHECK_FALSE(first_page().values.empty());
 }

@@ -4,6 +4,7 @@
 
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "region/core/replica/held_partitions.h"
 #include "tests/crdt/clear.h"
 #include "tests/region/coordinator_rig.h"
@@ -151,7 +152,7 @@ TEST_CASE("upkeep: a baseline that found no room in the list is noted as soon as
   waiting.gather({}, clock);
   REQUIRE(waiting.note_horizon({}, clock, clock, clock));
   REQUIRE(waiting.take({}, region::OldBaselines::kMax).size() == region::OldBaselines::kMax);
-  for (int i = 0; i < 3; ++i) scrub.tick();
+  scrub.tick();
   CHECK(waiting.size() == 1);
 }
 
@@ -206,4 +207,63 @@ TEST_CASE("scrub: the node is busy, the scrub takes fewer steps and still finish
   };
   CHECK(ticks_of_round(90) == 4);
   CHECK(ticks_of_round(0) == 16);
+}
+
+namespace {
+// Fills the partition with values of 100 kB, of which the scrub checks three in each step.
+struct Scrubbed : Kept {
+  static constexpr uint64_t kValues = 30, kValueBytes = 100'000;
+
+  Scrubbed() {
+    for (uint64_t i = 1; i <= kValues; ++i)
+      merge(*crdt::strings::set(own().data(), std::to_string(i), Bytes(kValueBytes, 'v'), {dot.actor, i}, {})
+                 ->delta);
+  }
+  void restart() {
+    const Bytes state = own().snapshot_state()();
+    node.held.sizes.clear();
+    REQUIRE(own().restore(state, 1));
+    scrub.emplace(node, node.work, node.journal, node.held, held.all());
+  }
+  // Runs an idle node's scrub for this long, and returns the number of rows that it has checked.
+  uint64_t run_for(Duration time) {
+    const uint64_t before = node.work.counted.rows_checked;
+    const Instant end = node.now.monotonic + time;
+    while (node.now.monotonic < end) {
+      scrub->tick();
+      node.now.monotonic = std::min({scrub->next_step(), node.now.monotonic + Duration::millis(100), end});
+    }
+    return node.work.counted.rows_checked - before;
+  }
+  std::optional<region::Scrub> scrub{std::in_place, node, node.work, node.journal, node.held, held.all()};
+};
+}  // namespace
+
+TEST_CASE("scrub: the node is idle, the scrub checks up to 50 MB a second and then rests", "[region]") {
+  Scrubbed at;
+  CHECK(at.run_for(Duration::millis(29)) == Scrubbed::kValues / 2);
+  CHECK(at.run_for(Duration::millis(32)) == Scrubbed::kValues / 2);
+  CHECK(at.run_for(Duration::seconds(10)) == 0);
+  at.node.now.monotonic = at.node.now.monotonic + region::Scrub::kEvery;
+  CHECK(at.run_for(Duration::seconds(10)) == Scrubbed::kValues);
+}
+
+TEST_CASE("scrub: the node restarts after each step, the round ends and its results are kept", "[region]") {
+  Scrubbed at;
+  at.own().data().digests().forget_key_counts();
+  for (uint64_t checked = 0; checked < Scrubbed::kValues; checked += 3) {
+    REQUIRE_FALSE(at.own().data().digests().keys(0));
+    REQUIRE(at.run_for(Duration::millis(1)) == 3);
+    at.restart();
+  }
+  CHECK(at.own().data().digests().keys(0) == Scrubbed::kValues);
+  CHECK(at.node.held.sizes.at({}).bytes > Scrubbed::kValues * Scrubbed::kValueBytes);
+  CHECK(at.node.held.missing.empty());
+}
+
+TEST_CASE("scrub: an earlier process has begun a partition, this process also checks it wholly", "[region]") {
+  Scrubbed at;
+  const uint64_t begun = at.run_for(Duration::millis(10));
+  at.restart();
+  CHECK(at.run_for(Duration::seconds(10)) == 2 * Scrubbed::kValues - begun);
 }

@@ -11,8 +11,8 @@ namespace {
 class CountingStage : ReplicaStage {
  public:
   explicit CountingStage(uint64_t seed) : ReplicaStage(options_for(seed)) {
-    // A smaller partition would keep no counts.
-    for (int i = 0; i < 40; ++i) set(x, "lasting" + std::to_string(i), "v");
+    // A smaller partition would be listed.
+    for (size_t i = 0; i <= 10 * kWalkedRows; ++i) set(x, "lasting" + std::to_string(i), "v");
   }
 
   void run() {
@@ -25,13 +25,16 @@ class CountingStage : ReplicaStage {
       for (const uint32_t region : {0U, 1U}) compared += try_compare(world.machine(region, 0)) ? 1 : 0;
     }
     expect(compared > kSteps, "the keys have changed during most comparisons");
+    expect(counted_ > compared / 2, "most counts have listed the keys");
   }
 
  private:
+  static constexpr size_t kWalkedRows = 24;
+
   static WorldOptions options_for(uint64_t seed) {
     WorldOptions out = options(seed, 2);
     if (seed % 2 == 0) out.clears = {2, 2};
-    if (seed % 3 == 0) out.walked_max = 24;
+    out.walked_max = kWalkedRows;
     return out;
   }
   uint32_t any_machine() { return static_cast<uint32_t>(dice.below(world.machines())); }
@@ -93,10 +96,12 @@ class CountingStage : ReplicaStage {
       return false;
     expect(count.keys() == before.keys(), world.name(machine) + " counts " + std::to_string(count.keys()) +
                                               " keys, and lists " + std::to_string(before.keys()));
+    counted_ += count.listed.empty() ? 1 : 0;
     return true;
   }
 
   bool is_cut_ = false;
+  size_t counted_ = 0;
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
 #pragma once
-// Random runs for the cached key counts of DBSIZE (crdt/replica/counted_keys.h). Tests and the hunts for
+// Random runs for the key counts of DBSIZE (region/core/operations/count_keys.h). Tests and the hunts for
 // canaries share the runs.
 
 #include <cstdint>

@@ -56,6 +56,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
   const Bytes prefix = key_prefix(out.place, head.key);
   out.row_key = row_key(prefix, total_row(head.dot.actor));
   out.total = {head.dot.counter, head.dot.counter, amount};
+  out.adds_key = true;
   Int128 all = amount;
   FoldableTotals foldable(replica.stable_floors());
   bool plain = true;
@@ -66,6 +67,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
     const Actor actor = unpack_actor(key.substr(prefix.size() + 1, kActorBytes));
     if (actor == head.dot.actor && !held->is_plain()) return plain = false;
     if (!held->live) return true;
+    out.adds_key = false;
     const PlainTotal& total = *held->live;
     // Only the general path can combine the totals of a node's finished incarnations.
     if (foldable.add({actor, total.counter})) return plain = false;
@@ -119,6 +121,8 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
     if (!held || !held->live || held->has_baseline) return std::nullopt;
     out.before = digest_of_plain(out.row_key, row);
     out.after_add = held->live->counter;
+  } else if (after_add == 0) {
+    out.adds_key = !has_value_row(replica.rows(), prefix);
   }
   return out.after_add == after_add ? std::optional(std::move(out)) : std::nullopt;
 }
@@ -144,6 +148,7 @@ PlainRow enter_plain(Replica& replica, PlainAdd&& add) {
   Bytes live;
   Writer writer(live);
   write_plain_total(writer, add.total);
+  if (add.adds_key) replica.count_key(parse_row_key(add.row_key)->prefix, 1);
   return crdt::enter_plain(replica, add.place, std::move(add.row_key), add.before, live, add.head.dot);
 }
 

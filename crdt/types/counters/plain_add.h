@@ -20,6 +20,7 @@ struct PlainAdd {
   std::optional<RowDigest> before;  // of that row, if it exists
   uint64_t after_add = 0;           // the counter of the total in that row
   PlainTotal total;                 // the actor's new total
+  bool adds_key = false;            // No row of the key holds a value.
 };
 
 // At the coordinator: prepares the increment, and sets `sum` to the counter's new value.

@@ -194,6 +194,7 @@ std::optional<ArrivalPlace> place_of_arrival(const Replica& replica, const Plain
 PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot, uint64_t until_ms) {
   if (until_ms != kNever) replica.read_time().note_dated();
   if (until_ms < at.until_ms && deadlines_are_indexed()) replica.rows().note_deadline(at.prefix, until_ms);
+  if (!at.before) replica.count_key(at.prefix, 1);  // The key has no other row with a value.
   at.prefix.push_back(static_cast<char>(RowTag::string));
   at.prefix.append(sizeof(RowId), '\0');
   return crdt::enter_plain(replica, at.key, std::move(at.prefix), at.before, live, dot, until_ms);

@@ -4,13 +4,13 @@
 #include <utility>
 
 #include "crdt/base/big_endian.h"
-#include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/extent_string.h"
 #include "crdt/rows/row_key.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/checked_write.h"
+#include "region/core/operations/count_keys.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
@@ -51,19 +51,16 @@ uint64_t hash_of(BytesView row_key) {
 // position are always on the same page, so no key is on two pages.
 class KeyPage {
  public:
-  using Visitor = std::function<void(KeyView, crdt::Type, uint64_t hash)>;
-  // Learns when the key with this hash may appear or disappear without a change of its rows.
-  using Expiring = std::function<void(uint64_t hash, uint64_t at_ms)>;
-  KeyPage(const NodeState& node, Partition& partition, const Visitor& visit, Expiring expiring = {})
-      : node_(node), partition_(partition), visit_(visit), expiring_(std::move(expiring)) {}
+  using Visitor = std::function<void(KeyView, crdt::Type)>;
+  KeyPage(const NodeState& node, Partition& partition, const Visitor& visit)
+      : node_(node), partition_(partition), visit_(visit) {}
 
   // Returns the hash at which the next page begins, or nothing after the last page of the last partition.
-  // The walk treats `end_leaf` as the end of the partition.
-  std::optional<uint64_t> walk(uint64_t from, size_t rows_max, uint32_t end_leaf = kTreeLeaves) {
+  std::optional<uint64_t> walk(uint64_t from, size_t rows_max) {
     const uint64_t first = node_.topology.placement.first_hash(raw(partition_.id));
     listed_until_ = from / kCursorStep;
     if (from - first < kCursorStep) from = first;
-    const Bytes end = partition_.data().digests().begin_of(end_leaf);
+    const Bytes end = crdt::partition_end(partition_.id);
     steps_.left = rows_max;
     at_ = crdt::key_prefix({partition_.id, from}, {});
     while (!at_.empty()) {
@@ -112,16 +109,13 @@ class KeyPage {
       at_ = crdt::key_end(prefix_);
       return false;
     }
-    uint64_t until_ms = crdt::kNever;
-    examine(*parts, row, until_ms);
-    if (std::exchange(partition_.data().read_time().has_checked_anchor, false)) until_ms = 0;
-    if (expiring_ && until_ms != crdt::kNever && !canary("count_outlives_ttl")) expiring_(hash_, until_ms);
+    examine(*parts, row);
     return true;
   }
 
   // Visits the row's key if this row shows that the key exists.
-  void examine(const crdt::RowKeyParts& parts, BytesView row, uint64_t& until_ms) {
-    std::optional<crdt::Type> type = partition_.data().type_by(parts, row, until_ms);
+  void examine(const crdt::RowKeyParts& parts, BytesView row) {
+    std::optional<crdt::Type> type = partition_.data().type_by(parts, row);
     told_ = !type || *type != crdt::Type::none;
     if (!told_) return;
     KeyView key = parts.key;
@@ -134,22 +128,19 @@ class KeyPage {
       keys_ += key_weight(key) - 1;
     }
     if (!type) {
-      type = expiring_ ? partition_.data().type(key, until_ms) : partition_.data().type(key);
+      type = partition_.data().type(key);
       steps_.left -= std::min(steps_.left, kRowsOfLookUp);
     }
-    if (*type == crdt::Type::none || is_own(key)) return;
-    if (has_record_shape(key)) until_ms = 0;  // The winning value decides whether the key is a record.
-    if (is_unmarked_record(partition_.data(), key)) return;
+    if (*type == crdt::Type::none || is_own(key) || is_unmarked_record(partition_.data(), key)) return;
     ++keys_;
     if (key.database() == limited_database_ && keys_left_ > 0) --keys_left_;
     listed_until_ = std::max(listed_until_, hash_ / kCursorStep);
-    visit_(key, *type, hash_);
+    visit_(key, *type);
   }
 
   const NodeState& node_;
   Partition& partition_;
   const Visitor& visit_;
-  const Expiring expiring_;
   uint8_t limited_database_ = 0;
   size_t keys_left_ = kPageKeys;  // of that database
   storage::Steps steps_;
@@ -167,7 +158,7 @@ class KeyPage {
 Response page_of(const NodeState& node, Partition& partition, uint64_t from, uint8_t database,
                  size_t keys_max) {
   Response response;
-  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type type, uint64_t) {
+  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type type) {
     response.number |= int64_t{1} << key.database();
     if (key.database() != database) return;
     response.values.emplace_back(key.bytes());
@@ -181,102 +172,18 @@ Response page_of(const NodeState& node, Partition& partition, uint64_t from, uin
   return response;
 }
 
-// Counts one page of keys, and walks only the leaves whose cached counts are outdated. A page walks about as
-// many rows as a page that lists keys. The next page must begin at the exact hash that this page returns.
-class CountingPage {
- public:
-  CountingPage(const NodeState& node, Partition& partition, uint8_t database, crdt::CountedKeys& cache)
-      : node_(node), partition_(partition), data_(partition.data()), database_(database), cache_(cache) {}
-
-  Response count(uint64_t from) {
-    if (data_.time() < cache_.time_ms) cache_ = {};
-    data_.read_time().forget_key();
-    data_.read_time().has_checked_anchor = false;
-    leaf_ = data_.placement().leaf_of(from);
-    rest_ = from - first_hash() < (leaf_ == 0 ? kCursorStep : 1) ? 0 : from;
-    while (leaf_ < kTreeLeaves && passed_ < std::min(kPageKeys, node_.host.walked_max) && keys_ < INT32_MAX)
-      rest_ == 0 && is_current(leaf_) ? take_cached() : walk_outdated();
-    // A reply that omits expired keys waits until no later coordinator can show these keys.
-    data_.note_passed(cache_.passed_ms);
-    cache_.passed_ms = data_.passed();
-    cache_.time_ms = data_.time();
-    const auto next = leaf_ < kTreeLeaves ? position() : behind(data_.placement(), partition_.id);
-    return {.found = true,
-            .value = next ? encode_place(*next) : Bytes(),
-            .number = static_cast<int64_t>(passed_) << kDatabases,
-            .hidden = static_cast<uint32_t>(keys_)};
-  }
-
- private:
-  using Leaf = crdt::CountedKeys::Leaf;
-
-  uint64_t first_hash() const { return hash_of(data_.digests().begin_of(leaf_)); }
-  // A partition begins at a rounded cursor, so that no later page can be mistaken for its first page.
-  uint64_t position() const { return rest_ != 0 ? rest_ : first_hash() + (leaf_ == 0 ? kCursorStep - 1 : 0); }
-  bool is_current(uint32_t leaf) const {
-    const Leaf& cached = cache_.leaves[leaf];
-    return (cached.digest == data_.digests().leaf(leaf).low || canary("count_outlives_write")) &&
-           data_.time() < cached.until_ms;
-  }
-  Leaf& leaf_of(uint64_t hash) { return cache_.leaves[data_.placement().leaf_of(hash)]; }
-
-  void take_cached() {
-    keys_ += cache_.leaves[leaf_].keys;
-    rest_ = cache_.leaves[leaf_].rest;
-    if (rest_ == 0) ++leaf_;
-  }
-
-  // Counts the rest of this leaf and the outdated leaves behind it in one walk, as far as the walk gets.
-  void walk_outdated() {
-    Leaf& first = cache_.leaves[leaf_];
-    const Leaf before = first;
-    const bool is_detached = rest_ != 0 && (!is_current(leaf_) || first.rest != rest_);
-    first.rest = 0;
-    uint32_t end = rest_ == 0 ? leaf_ : leaf_ + 1;
-    for (; end < kTreeLeaves && !is_current(end); ++end)
-      cache_.leaves[end] = {data_.digests().leaf(end).low, crdt::kNever};
-    const std::optional<uint64_t> stop = walk_up_to(end);
-    leaf_ = stop ? data_.placement().leaf_of(*stop) : end;
-    rest_ = stop.value_or(0);
-    if (stop) cache_.leaves[leaf_].rest = rest_;
-    for (uint32_t unread = leaf_ + 1; unread < end; ++unread) cache_.leaves[unread] = {};
-    if (is_detached) first = before;  // The walk did not continue the cached count.
-  }
-
-  // Adds the keys to their leaves. Returns the hash at which the walk has stopped before the leaf `end`.
-  std::optional<uint64_t> walk_up_to(uint32_t end) {
-    const KeyPage::Visitor visit = [this](KeyView key, crdt::Type, uint64_t hash) {
-      if (key.database() != database_) return;
-      ++keys_;
-      ++leaf_of(hash).keys;
-    };
-    KeyPage page(node_, partition_, visit, [this](uint64_t hash, uint64_t at_ms) {
-      leaf_of(hash).until_ms = std::min(leaf_of(hash).until_ms, at_ms);
-    });
-    const std::optional<uint64_t> next = page.walk(position(), node_.host.walked_max, end);
-    passed_ += page.passed() + kPassedRowsMax;  // A seek costs as much as these rows.
-    return next == behind(data_.placement(), partition_.id) ? std::nullopt : next;
-  }
-
-  const NodeState& node_;
-  Partition& partition_;
-  crdt::Replica& data_;
-  const uint8_t database_;
-  crdt::CountedKeys& cache_;
-  uint32_t leaf_ = 0;
-  uint64_t rest_ = 0;  // The count continues at this hash of the leaf, or for 0 at the leaf's beginning.
-  size_t keys_ = 0, passed_ = 0;
-};
-
-Response counted_page(const NodeState& node, Partition& partition, uint64_t from, uint8_t database) {
-  constexpr int64_t kCachedRowsMin = 16;  // A smaller partition is not worth the memory.
-  auto& caches = partition.data().counted_keys();
-  if (caches.size() <= database) caches.resize(database + size_t{1});
-  const bool is_new = caches[database] == nullptr;
-  if (is_new) caches[database] = std::make_unique<crdt::CountedKeys>();
-  Response page = CountingPage(node, partition, database, *caches[database]).count(from);
-  if (is_new && (page.number >> kDatabases) < kCachedRowsMin) caches[database].reset();
-  return page;
+// Returns the only page of a partition that is counted, or nothing if its keys have to be listed.
+std::optional<Response> counted_page(const NodeState& node, Partition& partition, uint64_t from,
+                                     uint8_t database) {
+  const Placement& placement = node.topology.placement;
+  if (from - placement.first_hash(raw(partition.id)) >= kCursorStep) return std::nullopt;
+  const std::optional<PartitionKeys> counted = count_keys(node, partition, database);
+  if (!counted || counted->keys > UINT32_MAX) return std::nullopt;
+  const std::optional<uint64_t> next = behind(placement, partition.id);
+  return Response{.found = true,
+                  .value = next ? encode_place(*next) : Bytes(),
+                  .number = static_cast<int64_t>(counted->rows) << kDatabases,
+                  .hidden = static_cast<uint32_t>(counted->keys)};
 }
 
 // The estimated keys of one partition.
@@ -292,7 +199,7 @@ struct KeySample {
 KeySample sample_keys(const NodeState& node, Partition& partition, size_t rows_max) {
   const Placement& placement = node.topology.placement;
   KeySample sample{&partition};
-  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type, uint64_t) {
+  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type) {
     ++sample.counts[key.database()];
     if (placement.is_whole(key.database())) sample.has_whole_database = true;
   };
@@ -360,7 +267,7 @@ KeyCounts estimate_keys(const NodeState& node, const Partitions& partitions) {
   uint64_t keys = 0;
   size_t rows_left = node.host.walked_max;
   Uint128 looked_at = 0;  // how many of the 2^64 hashes the sample covers
-  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type, uint64_t) {
+  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type) {
     ++found[key.database()];
     ++keys;
   };
@@ -396,8 +303,8 @@ Result<Response> read_keys(const NodeState& node, Partition& partition, const Re
   if (!from) return from.error();
   std::optional<crdt::ReadTime::Rewound> any_time;
   if (arg::WithExpired::of(request)) any_time.emplace(partition.data().read_time());
-  if (arg::MayCount::of(request) && !any_time && partition.data().comparable())
-    return counted_page(node, partition, *from, request.key.database());
+  if (arg::MayCount::of(request) && !any_time)
+    if (auto page = counted_page(node, partition, *from, request.key.database())) return std::move(*page);
   return page_of(node, partition, *from, request.key.database(), arg::PageKeys::of(request));
 }
 

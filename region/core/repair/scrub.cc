@@ -1,8 +1,10 @@
 #include "region/core/repair/scrub.h"
 
 #include <algorithm>
-#include <numeric>
 #include <string>
+#include <tuple>
+
+#include "crdt/base/int128.h"
 
 namespace atolldb::region {
 
@@ -27,19 +29,18 @@ std::vector<NodeNumber> others(const NodeState& node, PartitionId partition) {
   return out;
 }
 
-// The scrub reads rows that nobody else uses, so they are often not in memory. Returns true while it has to
-// wait.
-bool read_next_step_ahead(const storage::Store& store, const Partition& partition) {
-  return store.read_ahead({{{partition.data().digests().next_to_check(), crdt::partition_end(partition.id)}},
-                           Scrub::kRowsAStep,
-                           Scrub::kBytesAStep});
+crdt::RowRange unchecked_rows(const Partition& partition) {
+  return {partition.data().digests().next_to_check(), crdt::partition_end(partition.id)};
 }
 
-// The end of a partition can cut a step short, and the pause shrinks with the step.
-Duration pause_after(const crdt::LeafDigests::Checked& step) {
-  const uint64_t percent =
-      std::max<uint64_t>(100 * step.rows / Scrub::kRowsAStep, 100 * step.bytes / Scrub::kBytesAStep);
-  return Duration{Scrub::kBusyPause.ns * static_cast<int64_t>(std::min<uint64_t>(percent, 100)) / 100};
+bool lacks_counts(const Partition& partition) {
+  return !partition.data().database_bytes(0) || !partition.data().digests().keys(0);
+}
+
+Duration idle_pause(const crdt::LeafDigests::Checked& step) {
+  constexpr Duration kPauseMin = Duration::millis(1);
+  const auto nanos = static_cast<int64_t>(step.bytes) * (Duration::seconds(1).ns / Scrub::kBytesASecond);
+  return std::max(Duration{nanos}, kPauseMin);
 }
 
 std::string place_of_leaf(const LeafName& leaf) {
@@ -48,45 +49,116 @@ std::string place_of_leaf(const LeafName& leaf) {
 }  // namespace
 
 void Scrub::tick() {
-  if (node_.own.joining || !held_.damaged.empty() || partitions_.empty()) return;
+  if (!may_run()) return;
+  const Instant now = node_.now.monotonic;
   std::erase_if(searches_, [this](const auto& one) { return !held_.missing.contains(one.first); });
-  if (!held_.missing.empty() && node_.now.monotonic >= answer_by_ + node_.peers.delay(node_.now, asked_of_))
-    ask();
-  if (!at_) {
-    stored_at_round_ = std::min(stored_at_round_, node_.store.usage().map_bytes);  // after a compaction
-    is_round_ = node_.now.monotonic >= next_ || has_grown();
-    if (is_round_) {
-      next_ = node_.now.monotonic + kEvery;
-      stored_at_round_ = node_.store.usage().map_bytes;
+  if (!held_.missing.empty() && now >= answer_by_ + node_.peers.delay(node_.now, asked_of_)) ask();
+  if (now >= next_plan_) plan();
+  if (due_.empty())
+    if (const std::optional<PartitionId> overflowed = held_.old_baselines.take_overflowed()) {
+      make_due(*overflowed);
+      duties_[*overflowed].is_searching = true;
+      due_.push_back(*overflowed);
     }
-    at_ = is_round_ ? partitions_.begin()->first : held_.old_baselines.take_overflowed();
-    if (!at_) return;
-  }
-  const auto at = partitions_.find(*at_);
-  // A cache cannot evict before its size is known.
-  const bool measures = !at->second->data().database_bytes(0);
-  const size_t haste = measures && node_.topology.cache_databases() != 0 ? 16 : 1;
-  if ((haste == 1 && should_yield()) || read_next_step_ahead(node_.store, *at->second)) return;
-  const crdt::LeafDigests::Checked checked =
-      at->second->data().check(haste * kRowsAStep, haste * kBytesAStep);
-  if (checked.all && measures) at->second->note_changed();
-  held_.damaged.erase(*at_);  // No request has read the corrupt rows, so they only count as missing.
-  work_.counted.rows_checked += checked.rows;
-  note_missing(node_, held_, *at_, checked.differing);
-  measure(*at_, checked);
-  pause_ = {node_.now.monotonic, node_.now.monotonic + pause_after(checked), node_.host.idle_time()};
-  const auto next = checked.all ? std::next(at) : at;
-  if (next == partitions_.end() || (checked.all && !is_round_)) return at_.reset();
-  at_ = next->first;
-  read_next_step_ahead(node_.store, *next->second);
+  if (!due_.empty() && next_step_ == Instant::never()) next_step_ = now;
+  if (now >= next_step_) step();
 }
 
-// A node is busy if its event loop has worked for more than a third of the pause. The search for old
-// baselines never yields, because it has to keep up with the writes.
-bool Scrub::should_yield() const {
-  const bool measures_idle_time = pause_.idle_before != Duration{};
-  return is_round_ && measures_idle_time && node_.now.monotonic < pause_.ends &&
-         (node_.host.idle_time() - pause_.idle_before) * 3 < (node_.now.monotonic - pause_.began) * 2;
+void Scrub::make_due(PartitionId partition) {
+  Duty& duty = duties_[partition];
+  duty.due = node_.now.monotonic;
+  duty.is_whole = false;
+}
+
+// Orders the partitions that are due: those that others wait for, then a begun one, and then the oldest.
+void Scrub::plan() {
+  constexpr Duration kPlanEvery = Duration::seconds(1);
+  next_plan_ = node_.now.monotonic + kPlanEvery;
+  const uint64_t stored = node_.store.usage().map_bytes;
+  stored_at_round_ = std::min(stored_at_round_, stored);  // A compaction shrinks the store.
+  if (due_.empty() && has_grown()) {
+    stored_at_round_ = stored;
+    for (const auto& [id, partition] : partitions_) make_due(id);
+  }
+  std::vector<std::tuple<bool, bool, uint64_t, PartitionId>> order;
+  for (const auto& [id, partition] : partitions_) {
+    const Duty& duty = duties_[id];
+    const crdt::LeafDigests& digests = partition->data().digests();
+    const bool is_awaited = duty.is_searching || lacks_counts(*partition);
+    // A time in the future stems from a wrong clock.
+    const uint64_t checked_ms = digests.checked_ms() <= node_.data_time_ms() ? digests.checked_ms() : 0;
+    if (is_awaited || digests.has_begun_check() || node_.now.monotonic >= duty.due)
+      order.emplace_back(!is_awaited, !digests.has_begun_check(), checked_ms, id);
+  }
+  std::ranges::sort(order, std::greater());
+  due_.clear();
+  for (const auto& one : order) due_.push_back(std::get<PartitionId>(one));
+  if (due_.empty()) unsaved_since_.reset();
+}
+
+void Scrub::step() {
+  const Instant now = node_.now.monotonic;
+  next_step_ = Instant::never();
+  while (!due_.empty() && !partitions_.contains(due_.back())) due_.pop_back();
+  if (!may_run() || due_.empty()) return;
+  load_.measure(now, node_.host.idle_time());
+  Partition& partition = *partitions_.at(due_.back());
+  if (load_.is_busy() && now < busy_until_)
+    next_step_ = std::min(busy_until_, now + LoopLoad::kPeriod);
+  else if (!windows_.admit_step(node_.store, unchecked_rows(partition)))
+    next_step_ = now + ScanWindows::kLookAgain;
+  else
+    check(partition);
+}
+
+void Scrub::check(Partition& partition) {
+  const Instant now = node_.now.monotonic;
+  crdt::LeafDigests& digests = partition.data().digests();
+  Duty& duty = duties_[partition.id];
+  if (!digests.has_begun_check()) duty.is_whole = true;
+  const bool has_state = digests.has_begun_check() || lacks_counts(partition);
+  const crdt::LeafDigests::Checked checked = partition.data().check(kRowsAStep, kBytesAStep);
+  if (checked.rows > 0 || has_state) partition.note_changed();
+  held_.damaged.erase(partition.id);  // No request has read the corrupt rows, so they only count as missing.
+  work_.counted.rows_checked += checked.rows;
+  note_missing(node_, held_, partition.id, checked.differing);
+  measure(partition.id, checked);
+  busy_until_ = now + busy_pause(partition, checked);
+  if (checked.all) {
+    digests.note_checked(node_.data_time_ms());
+    if (duty.is_whole) duty = {now + kEvery};
+    windows_.end_scan(crdt::partition_end(partition.id));
+    due_.pop_back();
+  }
+  if (checked.rows > 0) save_progress();
+  if (due_.empty()) return;
+  next_step_ = now + idle_pause(checked);
+  if (const auto next = partitions_.find(due_.back()); next != partitions_.end())
+    windows_.ask_early(node_.store, unchecked_rows(*next->second));
+}
+
+// A cache cannot evict before its size is known, and DBSIZE is slow without the key counts. The search for
+// old baselines has to keep up with the writes.
+Duration Scrub::busy_pause(const Partition& partition, const crdt::LeafDigests::Checked& step) const {
+  if (!partition.data().database_bytes(0) && node_.topology.cache_databases() != 0) return {};
+  const int64_t haste = lacks_counts(partition) ? 16 : duties_.at(partition.id).is_searching ? 5 : 1;
+  // The end of a partition can cut a step short, and the pause shrinks with the step.
+  const uint64_t percent = std::max<uint64_t>(100 * step.rows / kRowsAStep, 100 * step.bytes / kBytesAStep);
+  const int64_t usual_ns =
+      kBusyPause.ns * static_cast<int64_t>(std::min<uint64_t>(percent, 100)) / 100 / haste;
+  const Uint128 share_ns = Uint128{step.bytes} * static_cast<uint64_t>(kBusyRound.ns) /
+                           std::max<uint64_t>(node_.store.usage().map_bytes, 1);
+  return Duration{static_cast<int64_t>(std::min(share_ns, Uint128{static_cast<uint64_t>(usual_ns)}))};
+}
+
+// An idle node writes no checkpoints by itself, so each restart would lose the scrub's progress.
+void Scrub::save_progress() {
+  const Instant now = node_.now.monotonic;
+  if (!unsaved_since_) unsaved_since_ = now;
+  if (now - *unsaved_since_ < (load_.is_busy() ? kBusySaveEvery : kSaveEvery) || !node_.store.has_room())
+    return;
+  unsaved_since_ = now;
+  journal_.store.want_checkpoint();
 }
 
 // Returns whether the measured sizes are outdated. Without slots, all partitions grow alike.
@@ -96,19 +168,11 @@ bool Scrub::has_grown() const {
          node_.store.usage().map_bytes > stored_at_round_ + std::max(stored_at_round_ / 4, kGrowthBytesMin);
 }
 
-// A large partition takes hours, so its size is raised meanwhile. Each unread leaf then counts like the
-// smallest leaf so far, because a large collection says nothing about the other leaves.
+// A large partition takes hours, so its size is raised meanwhile.
 void Scrub::measure(PartitionId partition, const crdt::LeafDigests::Checked& step) {
-  constexpr uint32_t kSampledLeavesMin = 4;
-  leaf_bytes_[step.leaf] += step.bytes;
-  HeldRows::Size size{std::reduce(leaf_bytes_.begin(), leaf_bytes_.end()), std::ranges::max(leaf_bytes_)};
-  if (step.all) {
-    leaf_bytes_ = {};
-    held_.sizes.erase(partition);
-  } else if (step.leaf >= kSampledLeavesMin) {
-    size.bytes += *std::min_element(leaf_bytes_.begin(), leaf_bytes_.begin() + step.leaf) *
-                  (kTreeLeaves - 1 - step.leaf);
-  }
+  const HeldRows::Size size{step.all ? step.so_far.all() : step.so_far.estimate(),
+                            step.so_far.largest_leaf()};
+  if (step.all) held_.sizes.erase(partition);
   if (size.bytes < HeldRows::Size::kListedBytesMin) return;
   HeldRows::Size& listed = held_.sizes[partition];
   listed = {std::max(listed.bytes, size.bytes), std::max(listed.largest_leaf_bytes, size.largest_leaf_bytes)};

@@ -294,17 +294,26 @@ size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& bat
   return looked_at;
 }
 
-// Each call scans rows in the first range of adjacent Merkle tree leaves that are still unread.
-size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, const Found& on_found) {
-  const auto begin_of = [this](uint32_t leaf) {
-    return leaf == kTreeLeaves ? Bytes() : crdt::leaf_begin(placement_, data_.partition(), leaf);
-  };
+// Returns the bounds of the first range of adjacent Merkle tree leaves that are still unread.
+std::pair<uint32_t, uint32_t> ConflictIndex::first_unread() const {
   uint32_t first = 0;
   while (first < kTreeLeaves && !unread_[first]) ++first;
   uint32_t end = first;
   while (end < kTreeLeaves && unread_[end]) ++end;
-  if (cursor_.empty()) cursor_ = begin_of(first);
-  crdt::ConflictPlaces found = crdt::find_conflicts(data_, cursor_, begin_of(end), rows_max);
+  return {first, end};
+}
+
+std::optional<crdt::RowRange> ConflictIndex::next_rows() const {
+  if (step_ != Step::rows) return std::nullopt;
+  const auto [first, end] = first_unread();
+  return crdt::RowRange{cursor_.empty() ? data_.digests().begin_of(first) : cursor_,
+                        data_.digests().begin_of(end)};
+}
+
+size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, const Found& on_found) {
+  const auto [first, end] = first_unread();
+  if (cursor_.empty()) cursor_ = data_.digests().begin_of(first);
+  crdt::ConflictPlaces found = crdt::find_conflicts(data_, cursor_, data_.digests().begin_of(end), rows_max);
   for (const auto& [key, place] : found.places) {
     if (is_of_cache(key)) continue;
     const KeyPlace at = placement_.place(key);

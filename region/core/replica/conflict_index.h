@@ -71,6 +71,8 @@ class ConflictIndex {
   // the index is complete. `found` is called for each newly indexed conflict, such as one from a sync.
   using Found = std::function<void(KeyView key, const crdt::RowName& place)>;
   size_t build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found = {});
+  // Returns the rows with which build() continues, if it reads rows.
+  std::optional<crdt::RowRange> next_rows() const;
   bool whole() const { return step_ == Step::none && caches_ == topology_.cache_databases(); }
   // Returns whether build() has nothing to do.
   bool is_built(uint32_t start) const { return whole() && noted_ == start; }
@@ -119,6 +121,7 @@ class ConflictIndex {
   bool watches_any() const { return listed_.any || expected_.any; }
   bool watches(uint64_t hash) const { return listed_.may_have(hash) || expected_.may_have(hash); }
   void read_again(const crdt::Leaves& leaves);
+  std::pair<uint32_t, uint32_t> first_unread() const;
   size_t build_from_rows(size_t rows_max, storage::Batch& batch, const Found& on_found);
   size_t drop_outdated(size_t entries_max, storage::Batch& batch);
 

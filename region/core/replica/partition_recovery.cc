@@ -57,10 +57,14 @@ struct State {
   uint64_t merged_section = 0, unmerged_parts = 0;  // See Replica::UnfinishedMerge.
   std::vector<uint64_t> sizes;  // Older programs skip these DatabaseSizes, and write the state without them.
   RemoteProgress::Covered covered;
+  // Older programs skip these fields, too.
+  crdt::LeafDigests::ScrubImage scrub;
+  uint64_t measured_bytes = 0, largest_leaf_bytes = 0;  // See HeldRows::Size.
+  bool has_scrub = false;                               // This is set for writing, and is not stored.
   void fields(auto& io) {
     io(committed, confirmed, promised, stamp, lost_epoch, ids_forgotten_ms, ids, exchanging, sync.clock,
        sync.staged, sync.merged, sync.complete, data);
-    const bool has_sizes = !sizes.empty() || !covered.empty();
+    const bool has_covered = has_scrub || !covered.empty(), has_sizes = has_covered || !sizes.empty();
     const bool has_merge = is_half_merged || has_sizes, has_changes = has_merge || !changes.empty(),
                has_receipts = has_changes || !receipts.empty();
     const bool counted = has_receipts || !counts.empty(), aged = counted || !ages.empty();
@@ -80,7 +84,8 @@ struct State {
     io.behind(has_changes, changes);
     io.behind(has_merge, is_half_merged, merged_section, unmerged_parts);
     io.behind(has_sizes, sizes);
-    io.behind(!covered.empty(), covered);
+    io.behind(has_covered, covered);
+    io.behind(has_scrub, scrub, measured_bytes, largest_leaf_bytes);
   }
 };
 
@@ -247,6 +252,12 @@ storage::MetaEncoder Partition::snapshot_state() const {
   state.unmerged_parts = merge.left;
   state.sizes = data_.digests().sizes().image();
   state.covered = lasting_watermarks();
+  state.has_scrub = data_.digest() != crdt::Digest() && !held_.damaged.contains(id);
+  state.scrub = data_.digests().scrub_image();
+  if (const auto size = held_.sizes.find(id); size != held_.sizes.end()) {
+    state.measured_bytes = size->second.bytes;
+    state.largest_leaf_bytes = size->second.largest_leaf_bytes;
+  }
   state.ages = backlog.ages.groups();
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
@@ -276,6 +287,8 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   if (auto restored = data_.restore(state.data); !restored) return restored;
   if (auto restored = data_.digests().restore_idle_sums(state.idle_sums); !restored) return restored;
   data_.digests().restore_sizes(state.sizes);
+  data_.digests().restore_scrub(std::move(state.scrub));
+  if (state.measured_bytes > 0) held_.sizes[id] = {state.measured_bytes, state.largest_leaf_bytes};
   if (auto restored = data_.restore_counts(state.counts); !restored) return restored;
   if (auto restored = changes.restore(state.changes); !restored) return restored;
   commits.restore(std::move(state.committed), std::move(state.applied_by_quorum));

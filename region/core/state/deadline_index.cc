@@ -112,6 +112,16 @@ size_t DeadlineIndex::count_due(PartitionId partition, uint64_t up_to_ms, size_t
   return out;
 }
 
+void DeadlineIndex::walk(PartitionId partition, uint64_t from_ms, uint64_t up_to_ms,
+                         const std::function<bool(Bytes&&)>& visit) const {
+  if (first_of(partition) > up_to_ms) return;
+  store_.walk_meta(std::max(first_.at(partition).name, begin_of(partition, from_ms)),
+                   begin_of(partition, up_to_ms + 1), [&visit](BytesView name, BytesView) {
+                     Due entry = entry_named(name);
+                     return !names_key(entry) || visit(std::move(entry.prefix));
+                   });
+}
+
 // A new entry earns a little too, because it makes its key's previous entry stale.
 size_t DeadlineIndex::take_earned_looks() {
   constexpr size_t kLooksOfErasedKey = 2, kNewEntriesOfLook = 32;

@@ -50,6 +50,9 @@ class DeadlineIndex {
   void put_back(const Due& entry);
   // How many there are up to that time, counted up to `entries_max`.
   size_t count_due(PartitionId partition, uint64_t up_to_ms, size_t entries_max) const;
+  // Visits the prefixes of the entries between both times, inclusive, until the visitor returns false.
+  void walk(PartitionId partition, uint64_t from_ms, uint64_t up_to_ms,
+            const std::function<bool(Bytes&& prefix)>& visit) const;
 
   // -- The search for stale entries (rule 112)
 

@@ -1,0 +1,75 @@
+#include "region/core/operations/count_keys.h"
+
+#include <algorithm>
+#include <set>
+
+#include "crdt/base/canary.h"
+#include "region/core/replica/partial_expiry.h"
+
+namespace atolldb::region {
+
+namespace {
+
+// A database with more keys in one partition counts its expired keys until they are removed.
+constexpr uint64_t kExactKeysMax = 10'000;
+constexpr size_t kRowsOfCheck = 16;  // Checking one key costs as much as a walk over these rows.
+
+// With the usual limit of a page, all such partitions together have about 20,000 keys, or else 64 each.
+bool is_worth_listing(const NodeState& node, uint64_t keys) {
+  return keys <=
+         std::max(node.host.walked_max / 32, 10 * node.host.walked_max / node.topology.placement.partitions);
+}
+
+// Adds the prefixes of the database's keys that may have expired. Returns false if there are too many.
+bool find_expiring(const NodeState& node, const Partition& partition, uint8_t database, std::set<Bytes>& out,
+                   size_t& entries) {
+  constexpr uint64_t kNextPortionWithinMs = 500;  // A large key is due again so soon while it is removed.
+  bool is_bounded = true;
+  const auto add = [&](Bytes&& prefix) {
+    if (crdt::key_in(prefix).database() == database) out.insert(std::move(prefix));
+    return is_bounded = ++entries <= 4 * node.host.walked_max && out.size() <= node.host.walked_max / 2;
+  };
+  const uint64_t now_ms = partition.data().time();
+  node.held.deadlines.walk(partition.id, 0, now_ms + kNextPortionWithinMs, std::cref(add));
+  // A key that has expired, but cannot be removed yet, is postponed to one of these two times.
+  for (uint64_t periods = 1; periods <= 2 && is_bounded; ++periods) {
+    const uint64_t at_ms = (now_ms / kPostponedExpiryMs + periods) * kPostponedExpiryMs;
+    node.held.deadlines.walk(partition.id, at_ms, at_ms, std::cref(add));
+  }
+  return is_bounded;
+}
+
+// Returns whether the database's counter includes the key, although reads do not show the key.
+bool is_counted_in_vain(const crdt::Replica& data, BytesView prefix, uint8_t database) {
+  const std::optional<Key> key = crdt::find_key(data.rows(), prefix);
+  if (!key || crdt::counter_of(data.rows(), prefix, *key) != database) return false;
+  const crdt::Sweep* sweep = data.sweeps().find(prefix);
+  return data.type(*key) == crdt::Type::none &&
+         crdt::has_value_row(data.rows(), prefix, {}, sweep != nullptr ? sweep->cursor : BytesView());
+}
+
+}  // namespace
+
+std::optional<PartitionKeys> count_keys(const NodeState& node, Partition& partition, uint8_t database) {
+  const crdt::Replica& data = partition.data();
+  if (data.digests().keys(crdt::kUnmarkedRecords) != uint64_t{0} || data.is_half_merged())
+    return std::nullopt;
+  const auto keys_of = [&data](uint8_t one) { return data.digests().keys(one).value_or(0); };
+  PartitionKeys out{keys_of(database)};
+  if (out.keys == 0) return out;
+  uint64_t all = 0;
+  for (uint8_t one = 0; one < kDatabases; ++one) all += keys_of(one);
+  if (is_worth_listing(node, all)) return std::nullopt;
+  std::set<Bytes> doubtful;
+  if (out.keys <= kExactKeysMax && !canary("expired_key_counts") &&
+      !find_expiring(node, partition, database, doubtful, out.rows) && all <= kExactKeysMax)
+    return std::nullopt;
+  for (const auto& [prefix, sweep] : data.sweeps().all())
+    if (crdt::key_in(prefix).database() == database) doubtful.insert(prefix);
+  out.rows += kRowsOfCheck * doubtful.size();
+  for (const Bytes& prefix : doubtful)
+    if (out.keys > 0 && is_counted_in_vain(data, prefix, database)) --out.keys;
+  return out;
+}
+
+}  // namespace atolldb::region
