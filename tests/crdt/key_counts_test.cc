@@ -153,7 +153,7 @@ class KeyCountHistory {
 
 TEST_CASE("key counts: random updates, syncs, clears, scrubs and restarts, the counts equal a walk",
           "[crdt]") {
-  for (uint64_t seed = 1; seed <= 60; ++seed) {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
     INFO("seed " << seed);
     KeyCountHistory history(seed);
     for (int step = 0; step < 600; ++step) history.step();

@@ -64,9 +64,14 @@ class CountingStage : ReplicaStage {
                                  "'XADD',k,'*',n,n", "'SETBIT',k,t*100,n"};
     Bytes script = "local k,n,t = KEYS[1]," + std::to_string(dice.below(2));
     script += "," + std::to_string(1 + dice.below(2000));
-    script += Bytes(" redis.pcall(") + kWrites.at(dice.below(kWrites.size())) + ")";
-    const Bytes key = std::to_string(dice.below(12));
-    start(any_machine(), request(Op::script, key, script), {});
+    // A string in pieces counts for a while after a delete that was concurrent with a change. Only one key
+    // gets the last kind of write, and only one region writes that key.
+    const uint64_t key = dice.below(12);
+    const bool has_bits = key == 0;
+    const size_t kind = has_bits && dice.chance(1, 3) ? kWrites.size() - 1 : dice.below(kWrites.size() - 1);
+    script += Bytes(" redis.pcall(") + kWrites.at(kind) + ")";
+    start(has_bits ? world.machine(0, 0) : any_machine(), request(Op::script, std::to_string(key), script),
+          {});
   }
 
   struct Walk {

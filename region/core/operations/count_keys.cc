@@ -23,14 +23,14 @@ bool is_worth_listing(const NodeState& node, uint64_t keys) {
 // Adds the prefixes of the database's keys that may have expired. Returns false if there are too many.
 bool find_expiring(const NodeState& node, const Partition& partition, uint8_t database, std::set<Bytes>& out,
                    size_t& entries) {
-  constexpr uint64_t kNextPortionWithinMs = 500;  // A large key is due again so soon while it is removed.
+  constexpr uint64_t kRetryWithinMs = 1'000;  // A removal that needs another attempt is due again so soon.
   bool is_bounded = true;
   const auto add = [&](Bytes&& prefix) {
     if (crdt::key_in(prefix).database() == database) out.insert(std::move(prefix));
     return is_bounded = ++entries <= 4 * node.host.walked_max && out.size() <= node.host.walked_max / 2;
   };
   const uint64_t now_ms = partition.data().time();
-  node.held.deadlines.walk(partition.id, 0, now_ms + kNextPortionWithinMs, std::cref(add));
+  node.held.deadlines.walk(partition.id, 0, now_ms + kRetryWithinMs, std::cref(add));
   // A key that has expired, but cannot be removed yet, is postponed to one of these two times.
   for (uint64_t periods = 1; periods <= 2 && is_bounded; ++periods) {
     const uint64_t at_ms = (now_ms / kPostponedExpiryMs + periods) * kPostponedExpiryMs;
