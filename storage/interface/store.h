@@ -100,7 +100,8 @@ struct Steps {
   Bytes stopped_at;  // the key at which the walk stopped for want of steps; empty: it did not
 };
 
-// One step of a scan reads the entries of `ranges` in order, until it reaches either limit.
+// One step of a scan reads the entries of `ranges` in order, until it reaches either limit. If `bytes` is 0,
+// the step lists keys: `rows` then counts keys, and summaries take the place of large values.
 struct ScanStep {
   std::vector<Batch::Range> ranges;
   size_t rows = 0, bytes = 0;

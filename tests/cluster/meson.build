@@ -76,7 +76,7 @@ test('cluster region kill, 50 rounds', python,
 foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04', '0.5.0': 'From05', '0.6.0': 'From06',
                          '0.6.0, stretched': 'StretchedFrom06', '0.6.0, strings': 'StringsFrom06',
                          '0.7.0': 'From07', '0.7.0, stretched': 'StretchedFrom07',
-                         '0.7.0, return of a region': 'ReturnFrom07'}
+                         '0.7.0, return of a region': 'ReturnFrom07', '0.7.0, repair': 'RepairFrom07'}
   test('cluster upgrade from ' + release, python,
     args: [files('upgrade_test.py'), name],
     env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},

@@ -23,6 +23,7 @@ struct World::Process final : EventLog {
         trail({world_in.name(machine_in), world_in.topology_.regions[world_in.region_of(machine_in)].name,
                seed, [this] { return world.now_for(machine).wall_ms; }}),
         engine(config_of(world_in, machine_in, seed, trail), world_in.revision_of(machine_in), store, *this) {
+    store.delay_scans(seed);
   }
   static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed, audit::Trail& trail) {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
