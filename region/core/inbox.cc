@@ -264,7 +264,10 @@ void Inbox::on(const AskFetch& m) {
 }
 void Inbox::on(const FetchState& m) { parts_.memory.on_fetch_state(from_, m); }
 void Inbox::on(const PullGone& m) { parts_.exchanges.on_pull_gone(from_, m); }
-void Inbox::on(const SyncNeeds& m) { work_.sync_holds.replace(from_, m.partitions, node_.now.monotonic); }
+void Inbox::on(const SyncNeeds& m) {
+  if (!m.is_addition) work_.sync_holds.release(from_);
+  work_.sync_holds.add(from_, m.partitions, node_.now.monotonic);
+}
 void Inbox::on(const AskLeaf& m) {
   if (const Partition* partition = parts_.partitions.peek(m.partition))
     parts_.upkeep.scrub().on_ask(from_, m, *partition);

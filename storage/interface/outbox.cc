@@ -111,9 +111,9 @@ bool Outbox::can_deliver(const crdt::DotSet& lacks) const {
   return dots_.covers(rest);
 }
 
-void Outbox::confirm(const crdt::DotSet& confirmed) {
+void Outbox::confirm(const crdt::DotSet& confirmed, uint64_t kept_from) {
   std::erase_if(folds_, [&](const auto& fold) { return confirmed.contains(fold.first); });
-  while (!empty() && confirmed.contains(at(first_).dot)) pop();
+  while (first_ < std::min(end(), kept_from) && confirmed.contains(at(first_).dot)) pop();
 }
 
 void Outbox::drop_before(LogPosition begin) {

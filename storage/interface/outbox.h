@@ -83,8 +83,8 @@ class Outbox {
   uint64_t bytes_between(uint64_t first, uint64_t last) const;
   bool empty() const { return first_ == end(); }
 
-  // Drops entries from the front as long as `confirmed` has them.
-  void confirm(const crdt::DotSet& confirmed);
+  // Drops entries from the front as long as `confirmed` has them, up to the number `kept_from`.
+  void confirm(const crdt::DotSet& confirmed, uint64_t kept_from = UINT64_MAX);
   // Drops every entry whose log record is below `begin`.
   void drop_before(LogPosition begin);
   // Its newest record cannot be read: it no longer counts as something that can be sent, until it is added

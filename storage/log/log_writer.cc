@@ -139,6 +139,10 @@ Result<const File*> LogWriter::file_of(const Segment& segment) const {
   } else {
     if (reopened_.size() == kReopenedSegments) reopened_.erase(reopened_.begin());
     Result<std::unique_ptr<File>> file = files_.open(segment.segment.path());
+    if (!file && !reopened_.empty()) {  // The process may have run out of descriptors.
+      reopened_.clear();
+      file = files_.open(segment.segment.path());
+    }
     if (!file) return file.error();
     reopened_.push_back({&segment, std::move(*file)});
   }

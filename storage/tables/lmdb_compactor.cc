@@ -97,7 +97,8 @@ void LmdbCompactor::open_copy(MDB_env* source) {
     return end(Compaction::State::failed,
                "the new data file needs " + human_bytes(static_cast<double>(needed)) +
                    " of free disk space, and " + human_bytes(static_cast<double>(free)) +
-                   " are free; make room on the disk, or " + kResyncRemedy);
+                   " are free; make room on the disk, wait until the replication backlog has shrunk, or " +
+                   kResyncRemedy);
   }
   if (::mkdir(folder().c_str(), 0750) != 0) return fail(errno);
   copy_ = std::make_unique<LmdbCopy>(source, tables_, step_bytes_);

@@ -124,7 +124,7 @@ class LeafWalk {
     return txn_.seek(table, end);
   }
 
-  const std::shared_lock<std::shared_mutex> lock_;
+  const std::shared_lock<MapLock> lock_;
   ReadTxn txn_;
   const ScanStep& step_;
   std::vector<BytesView> values_;

@@ -6,9 +6,9 @@
 #include <array>
 #include <atomic>
 #include <memory>
-#include <shared_mutex>
 
 #include "storage/tables/lmdb_sides.h"
+#include "storage/tables/map_lock.h"
 #include "storage/tables/step_fetch.h"
 
 namespace atolldb::storage {
@@ -31,7 +31,7 @@ class RowDensities {
 // Everything here outlives the fetches. A thread shares `mapped` while it uses `env`.
 struct LmdbScanSource {
   MDB_env* const& env;
-  std::shared_mutex& mapped;
+  MapLock& mapped;
   const LmdbTables& tables;
   RowDensities& densities;
 };

@@ -77,7 +77,7 @@ struct LmdbTable::Impl : LmdbReader {
   MDB_env* env = nullptr;
   LmdbTables tables;
   bool reading = false;
-  std::shared_mutex mapped;   // touch() shares it, because the map must not move under a reader.
+  MapLock mapped;
   uint64_t reserved_end = 0;  // the file offset up to which disk space is allocated
   bool is_reserve_known = false, defers_reserve = false;
   LogPosition checkpoint;

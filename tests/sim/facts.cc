@@ -302,6 +302,12 @@ void Facts::apply(Instant now, uint32_t machine, storage::LogPosition at, BytesV
     if (fresh) probes_.hit(Probe::exchange_by_difference);
   } else if (const auto* chunk = std::get_if<region::PullChunkRecord>(&*decoded)) {
     PullFacts& pull = m.pulls[chunk->partition];
+    if (region::is(region::kRows, chunk->cursor)) {
+      // A resumed sync replaces the chunks from its cursor on (rule 115).
+      std::erase_if(pull.cursors, [&](const Bytes& earlier) { return earlier >= chunk->cursor; });
+      pull.staged = static_cast<uint32_t>(pull.cursors.size());
+      pull.cursors.emplace_back(chunk->cursor);
+    }
     if (!chunk->cursor.empty() && !region::is(region::kIds, chunk->cursor)) ++pull.staged;
     if (region::is(region::kRows, chunk->cursor) && !region::is(region::kRows, chunk->next))
       pull.rows = pull.staged;

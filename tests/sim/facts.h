@@ -100,6 +100,7 @@ struct PullFacts {
   uint32_t staged = 0, applied = 0;
   uint32_t rows = 0;  // chunks that hold rows, once all of those are here
   bool complete = false;
+  std::vector<Bytes> cursors = {};           // The chunks that hold rows begin at these cursors.
   bool open() const { return applied > 0; }  // some chunks are merged, and others are not yet
 };
 using Pulls = std::map<PartitionId, PullFacts>;

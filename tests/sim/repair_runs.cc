@@ -111,7 +111,7 @@ class RepairStage : public Stage {
              "the receiver has a wrong value of " + key);
   }
 
-  const uint32_t receiver;
+  uint32_t receiver;
   uint32_t writer = 0;
   uint64_t synced = 0, streamed = 0, written = 0;
   std::set<uint32_t> silent;  // The chunks of these machines are lost.
@@ -190,11 +190,25 @@ void resume_for_new_region(uint64_t seed, uint32_t restarted) {
   s.expect_all_values();
 }
 
+// The new region's other replicas are empty, and a pull from them must not replace the stored chunks.
+void resume_in_region_of_three(uint64_t seed) {
+  RepairStage s(RepairStage::with_new_region(seed, 2, 3));
+  s.fill();
+  s.receiver = s.world.machine(s.world.ring(1).replicas(PartitionId{}).front());
+  s.add_region();
+  s.write_until_synced(RepairStage::kBytes * 6 / 10);
+  s.restart(s.receiver);
+  s.write_until([&] { return s.votes(); }, "the region does not open");
+  s.expect_synced_once();
+  s.expect_all_values();
+}
+
 // The sender has long confirmed the third region's writes, for which its stream to the new region does not
 // wait.
 void resume_beside_third_region(uint64_t seed) {
   RepairStage s(RepairStage::with_new_region(seed, 3, 1));
   s.fill();
+  s.world.run_for(Duration::seconds(20));
   s.writer = 1;
   s.add_region();
   s.write_until_synced(RepairStage::kBytes * 7 / 10);
@@ -232,8 +246,11 @@ void resume_after_trimmed_contexts(uint64_t seed) {
   RepairStage s(options);
   s.world.use_old_clients();
   s.fill();
+  s.world.kill(s.receiver, false);
+  s.world.run_for(Duration::seconds(3));
   const uint32_t leader = s.set(0, "probe", "value");
-  expect(leader != s.receiver, "the run needs another seed");
+  s.world.start(s.receiver);
+  s.await([&] { return s.votes(); }, "the node does not join");
   s.loses = [&](uint32_t to, BytesView frame) {
     return to == 1 - leader && frame.find("revived") != BytesView::npos;
   };
@@ -356,6 +373,7 @@ std::map<std::string, void (*)(uint64_t), std::less<>> repair_scripts() {
           {"repair: refresh", refresh_while_recovering},
           {"repair: sender restarts", [](uint64_t seed) { resume_for_new_region(seed, 0); }},
           {"repair: receiver restarts", [](uint64_t seed) { resume_for_new_region(seed, 1); }},
+          {"repair: region of three", resume_in_region_of_three},
           {"repair: third region", resume_beside_third_region},
           {"repair: every chunk", resume_at_every_chunk},
           {"repair: trimmed contexts", resume_after_trimmed_contexts},

@@ -275,6 +275,7 @@ class Runner {
       const auto status = json::parse(world_.ask(i, region::Op::status));
       if (const auto waits = status["unsettled"].get<uint64_t>(); waits > 0)
         unsettled += " " + name + " " + std::to_string(waits);
+      if (status["repair"]["partitions"] != 0) unsettled += " " + name + " syncs " + status["repair"].dump();
       for (const char* open : {"moving", "leaving_partitions"})
         if (!status[open].empty()) unsettled += " " + name + " " + open + " " + status[open].dump();
       if (world_.revision().moves())

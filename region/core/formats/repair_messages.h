@@ -183,10 +183,12 @@ struct PullGone {
   }
 };
 // Asks the receiver to hold its log for the updates that the sender's syncs will not bring (rule 113). Each
-// partition has the version vector that the sender will have. The message replaces all earlier ones.
+// partition has the version vector that the sender will have. The message replaces all earlier ones, unless
+// it is an addition.
 struct SyncNeeds {
   std::vector<std::pair<PartitionId, crdt::DotSet>> partitions;
-  void fields(auto& io) { io(partitions); }
+  bool is_addition = false;
+  void fields(auto& io) { io(partitions, is_addition); }
 };
 struct AskLeaf {  // The sender lacks rows in this leaf of its hash tree, and asks for the receiver's rows.
   PartitionId partition{};

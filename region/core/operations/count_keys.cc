@@ -42,7 +42,8 @@ bool find_expiring(const NodeState& node, const Partition& partition, uint8_t da
 // Returns whether the database's counter includes the key, although reads do not show the key.
 bool is_counted_in_vain(const crdt::Replica& data, BytesView prefix, uint8_t database) {
   const std::optional<Key> key = crdt::find_key(data.rows(), prefix);
-  if (!key || crdt::counter_of(data.rows(), prefix, *key) != database) return false;
+  if (!key || data.is_half_merged(*key) || crdt::counter_of(data.rows(), prefix, *key) != database)
+    return false;
   const crdt::Sweep* sweep = data.sweeps().find(prefix);
   return data.type(*key) == crdt::Type::none &&
          crdt::has_value_row(data.rows(), prefix, {}, sweep != nullptr ? sweep->cursor : BytesView());
@@ -52,8 +53,7 @@ bool is_counted_in_vain(const crdt::Replica& data, BytesView prefix, uint8_t dat
 
 std::optional<PartitionKeys> count_keys(const NodeState& node, Partition& partition, uint8_t database) {
   const crdt::Replica& data = partition.data();
-  if (data.digests().keys(crdt::kUnmarkedRecords) != uint64_t{0} || data.is_half_merged())
-    return std::nullopt;
+  if (data.digests().keys(crdt::kUnmarkedRecords) != uint64_t{0}) return std::nullopt;
   const auto keys_of = [&data](uint8_t one) { return data.digests().keys(one).value_or(0); };
   PartitionKeys out{keys_of(database)};
   if (out.keys == 0) return out;

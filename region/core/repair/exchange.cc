@@ -15,6 +15,22 @@ namespace atolldb::region {
 
 namespace {
 constexpr uint32_t kStagedInReserve = 4;  // the most chunks of one sync that a nearly full disk stores
+
+// Returns whether a pull has to wait, because it would discard the chunks of an interrupted sync from another
+// region. A replica without a vote has little to offer. A third region waits for about as long as a slow link
+// needs for those chunks.
+bool yields_to_paused(const NodeState& node, const StagedChunks& staging, NodeNumber from,
+                      Instant paused_at) {
+  constexpr Duration kWaitMin = Duration::seconds(10), kWaitPerChunk = Duration::millis(50);
+  const RegionId region = node.region_of(staging.resume_point()->from);
+  if (region == node.region || region == node.region_of(from) ||
+      staging.staged() < Exchanges::kLongSyncChunks)
+    return false;
+  if (node.region_of(from) == node.region)
+    return !node.peers.votes(from) && node.own.standing == Standing::lost &&
+           !canary("local_pull_discards_chunks");
+  return node.now.monotonic - paused_at < kWaitMin + kWaitPerChunk * int64_t{staging.staged()};
+}
 }  // namespace
 
 // This file is the receiver's side of an anti-entropy sync. The sender's side is in exchange_scans.cc.
@@ -74,6 +90,12 @@ void Exchanges::start_next() {
       ++at;
       continue;
     }
+    if (const auto paused = paused_.find(at->partition);
+        paused != paused_.end() &&
+        yields_to_paused(node_, wake_(at->partition)->staging, at->from, paused->second)) {
+      ++at;
+      continue;
+    }
     if (!at->lacks.empty() && wake_(at->partition)->data().clock().covers(at->lacks)) {
       at = queue_.erase(at);
       continue;
@@ -93,7 +115,8 @@ void Exchanges::start_next() {
     at = queue_.erase(at);
     plan_resumption(*wake_(partition), running);
     // The senders have to keep the updates of third regions from the scan's first moment on.
-    if (!is_near(running.from) && node_.present.size() > 2) tell_needs();
+    if (!is_near(running.from) && node_.present.size() > 2 && !finished_.contains(partition))
+      tell_need(partition, running.from);
     ask(partition, running, running.id != 0);
     busy += weight(partition);
   }

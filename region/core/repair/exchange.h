@@ -275,6 +275,10 @@ class Exchanges {
   // These are in exchange_holds.cc.
   void note_finished(const Partition& partition, const Running& running);
   void refresh_finished();
+  using Needs = std::map<NodeNumber, SyncNeeds>;
+  void add_need(PartitionId partition, std::optional<NodeNumber> from, Needs& needs) const;
+  void send_needs(const Needs& needs);
+  void tell_need(PartitionId partition, NodeNumber from);
   void tell_needs();
   bool needs_log(const Running& running, const Partition& partition) const;
   // These are in exchange_deltas.cc.
@@ -379,7 +383,7 @@ class Exchanges {
   // votes, and refreshes the partition meanwhile.
   struct Finished {
     NodeNumber from{};
-    Instant at;
+    Instant at, asked;  // These are the ends of the latest sync, and the time of the latest refresh.
     Duration held_for;
     Instant held_until;
   };

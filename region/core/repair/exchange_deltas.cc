@@ -49,8 +49,10 @@ Exchanges::Step Exchanges::read_deltas(const Partition& partition, Serving& serv
                                        std::span<const storage::LogPosition> records, Chunk& out,
                                        Held& held) const {
   constexpr size_t kRecordsMin = 8, kRecordsMax = 4'096;
+  // Small chunks of rows serve tests, but the deltas must still outpace the writes.
+  const size_t bytes_max = std::min(kChunkBytes, 32 * node_.clears.sync_chunk_bytes);
   if (partition.backlog.awaits_disk(records)) return Step::reading;
-  for (size_t bytes = 0; held.entries.size() < records.size() && bytes < node_.clears.sync_chunk_bytes;) {
+  for (size_t bytes = 0; held.entries.size() < records.size() && bytes < bytes_max;) {
     const storage::LogPosition at = records[held.entries.size()];
     auto sendable = partition.backlog.read(at);
     if (!sendable) {

@@ -74,7 +74,8 @@ void Exchanges::apply_some(PartitionId id) {
     if (*applied == Applied::all) return finish(partition, std::move(batch));
     journal_.commit_from_reserve(std::move(batch));
     ++progress_;
-    meter_.note_merged(node_.now.monotonic);
+    if (const auto pull = pulls_.find(id); pull == pulls_.end() || pull->second.kind != PullKind::refresh)
+      meter_.note_merged(node_.now.monotonic);
     part_merged_(id);
   }
 }

@@ -131,6 +131,8 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
       if (refusal == PullGone::Why::unresumable && pull.stored.unanswered < kAsksSome &&
           may_resume_soon(*partition, pull))
         return answer_later(from, pull, heard);
+      // A deferred pull names an outdated version vector. Its sender asks again with the present vector.
+      if (refusal == PullGone::Why::log_lost && heard != node_.now.monotonic) return;
       if (refusal != PullGone::Why::unsaid)
         return work_.out.send(from, PullGone{pull.partition, pull.id, refusal});
       serving = begin_scan(*partition, from, pull);
@@ -305,6 +307,7 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   if (!resumes && (uses_backlog || is_worth_resuming(partition))) serving.awaited = awaited_dots(partition);
   serving.vote = node_.own.standing == Standing::vote;
   serving.entered = partition.entered_deltas.begin_scan();
+  if (!serving.lacks.empty()) partition.entered_deltas.pin_backlog(serving.backlog_begin);
   serving.checked = serving.entered;
   serving.ordered = scan.clock;
   serving.far = !is_near(from);
@@ -378,6 +381,7 @@ Exchanges::Scans::iterator Exchanges::end_scan(Scans::iterator scan) {
   for (const auto& [other, serving] : scans_)
     if (serving.partition == id) needed = std::min(needed.value_or(serving.entered), serving.entered);
   partition->entered_deltas.keep_from(needed);
+  if (!needed) partition->note_confirmed({});  // The confirmed entries that scans have kept can go now.
   return after;
 }
 
@@ -401,6 +405,8 @@ Exchanges::Step Exchanges::fill(Partition& partition, Serving& serving, uint64_t
   out.equal = serving.equal;
   out.vote = serving.vote;
   out.covered = serving.covered;
+  // Another sender, which has forgotten fewer request ids, may send the last chunk.
+  if (local) out.ids_forgotten_ms = partition.request_ids.forgotten_ms();
   Step step = Step::done;
   if (out.cursor.empty() || is(kIds, out.cursor))
     fill_ids(partition, local, out, held);
@@ -418,7 +424,6 @@ Exchanges::Step Exchanges::fill(Partition& partition, Serving& serving, uint64_t
   out.promised = partition.promised();
   out.entered = partition.epochs.entered();
   out.lost_epoch = partition.request_ids.lost_epoch();
-  out.ids_forgotten_ms = partition.request_ids.forgotten_ms();
   out.journalled = partition.backlog.journalled.list(kJournalledMax);
   return step;
 }

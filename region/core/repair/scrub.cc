@@ -125,7 +125,10 @@ void Scrub::check(Partition& partition) {
   measure(partition.id, checked);
   busy_until_ = now + busy_pause(partition, checked);
   if (checked.all) {
-    digests.note_checked(node_.data_time_ms());
+    // A restart forgets the missing leaves, so their partition has to be checked first then.
+    const auto missing = held_.missing.lower_bound({partition.id, 0});
+    const bool is_sound = missing == held_.missing.end() || missing->first.first != partition.id;
+    digests.note_checked(is_sound ? node_.data_time_ms() : 0);
     if (duty.is_whole) duty = {now + kEvery};
     windows_.end_scan(crdt::partition_end(partition.id));
     due_.pop_back();

@@ -67,9 +67,10 @@ class Backlog final : public storage::Outbox {
   std::optional<crdt::Hlc> read_stamp(const Entry& entry) const;
 
   const crdt::DotSet& confirmed() const { return confirmed_; }
-  void note_confirmed(const crdt::DotSet& dots) {
+  // The entries from the number `kept_from` on stay in the index.
+  void note_confirmed(const crdt::DotSet& dots, uint64_t kept_from = UINT64_MAX) {
     confirmed_.join(dots);
-    confirm(confirmed_);
+    confirm(confirmed_, kept_from);
   }
 
   // Returns the updates that replicas must merge before the key's next update (journalled.h).

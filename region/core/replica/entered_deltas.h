@@ -21,6 +21,7 @@ class EnteredDeltas {
   // Keeps the deltas from number `first` on, which running scans need. `first` is nullopt if no scan runs.
   void keep_from(std::optional<uint64_t> first) {
     scanning_ = first.has_value();
+    if (!scanning_) pinned_ = UINT64_MAX;
     const uint64_t needed = std::min(first.value_or(end()), end());
     for (; first_ < needed && !at_.empty(); ++first_) at_.pop_front();
     if (!at_.empty()) lowest_ = std::ranges::min(at_);
@@ -32,6 +33,9 @@ class EnteredDeltas {
     at_.push_back(at);
   }
 
+  // A scan sends the backlog's entries from this number on, so they stay until no scan runs.
+  void pin_backlog(uint64_t sequence) { pinned_ = std::min(pinned_, sequence); }
+  uint64_t pinned_backlog() const { return pinned_; }
   bool is_scanning() const { return scanning_; }
   // Returns the number that the next delta gets.
   uint64_t end() const { return first_ + at_.size(); }
@@ -48,6 +52,7 @@ class EnteredDeltas {
   uint64_t first_ = 0;  // the number of the first delta in `at_`
   std::deque<storage::LogPosition> at_;
   storage::LogPosition lowest_;  // A conditional write is merged later than it was logged.
+  uint64_t pinned_ = UINT64_MAX;
   bool scanning_ = false;
 };
 

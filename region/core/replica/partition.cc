@@ -478,7 +478,7 @@ void Partition::recount() {
 }
 
 void Partition::note_confirmed(const crdt::DotSet& dots) {
-  backlog.note_confirmed(dots);
+  backlog.note_confirmed(dots, entered_deltas.pinned_backlog());
   // A running scan ends with the writes that were applied meanwhile, and needs their outcomes for that.
   if (!entered_deltas.is_scanning()) conditional.confirm(backlog.confirmed());
   commits.forget_applied(backlog.confirmed());

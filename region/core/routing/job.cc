@@ -41,7 +41,6 @@ bool prefetch_declared_keys(const NodeState& node, const Job& job) {
   return waits;
 }
 
-// The first page of a count reads a counter, and no rows.
 storage::ScanStep step_of_keys(const NodeState& node, const Job& job) {
   // A short page also passes the keys of other databases.
   constexpr size_t kListedKeysMin = 64, kListedKeysMax = 512, kPassedPerListedKey = 4;
@@ -49,7 +48,6 @@ storage::ScanStep step_of_keys(const NodeState& node, const Job& job) {
   if (!hash) return {};
   const uint64_t first = node.topology.placement.first_hash(raw(job.partition));
   const bool is_first = *hash - first < kCursorStep;
-  if (is_first && arg::MayCount::of(job.request)) return {};
   const size_t listed = arg::PageKeys::of(job.request);
   return step_over_keys({job.partition, is_first ? first : *hash},
                         listed == 0
@@ -99,10 +97,13 @@ ConnectionKey connection_key(const Job& job) {
   return {is_ordered(job) ? name.substr(0, name.size() - kRequestBytes) : Bytes(), job.request.key};
 }
 
+uint64_t connection_of(const Job& job) {
+  return std::hash<BytesView>()(BytesView(job.to.client).substr(0, job.to.client.size() - kRequestBytes));
+}
+
 uint64_t line_of(const Job& job) {
-  const BytesView connection = BytesView(job.to.client).substr(0, job.to.client.size() - kRequestBytes);
   const uint64_t of_key = job.key_hash + 2 * uint64_t{job.request.key.database()};
-  return (std::hash<BytesView>()(connection) + of_key) | 1;
+  return (connection_of(job) + of_key) | 1;
 }
 
 // Further keys are hashed only once the request has had to wait, so they cost nothing while data is in

@@ -54,6 +54,8 @@ ConnectionKey connection_key(const Job& job);
 uint64_t line_of(const Job& job);
 // Whether the connection expects an order. Requests of HTTP and of other nodes have none.
 bool is_ordered(const Job& job);
+// Returns a hash of the connection. Requires: is_ordered().
+uint64_t connection_of(const Job& job);
 
 // Returns whether the request walks over a page of its partition's rows.
 inline bool is_scan(const Request& request) { return request.op == Op::keys || request.op == Op::dump; }

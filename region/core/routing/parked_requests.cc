@@ -14,7 +14,7 @@ namespace {
 constexpr size_t kFetchesOfLaneMax = 256;
 
 void prefetch_once(const NodeState& node, Job& job) {
-  if (!std::exchange(job.has_prefetch, true)) prefetch_rows(node, job);
+  if (!std::exchange(job.has_prefetch, true) && !is_scan(job.request)) prefetch_rows(node, job);
 }
 
 void prefetch_front(const NodeState& node, std::map<uint64_t, Job>& lane) {

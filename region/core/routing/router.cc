@@ -11,6 +11,7 @@
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
 #include "region/core/state/value_share.h"
+#include "region/request/arguments.h"
 #include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
@@ -293,6 +294,14 @@ Placed Router::place(Job& job) {
   return Placed::nobody;
 }
 
+namespace {
+// DBSIZE reads no rows of a large partition whose keys are counted.
+bool reads_counter(const Job& job, const Partition& partition) {
+  return job.request.op == Op::keys && arg::MayCount::of(job.request) &&
+         partition.data().digests().keys(crdt::kUnmarkedRecords) == uint64_t{0};
+}
+}  // namespace
+
 Placed Router::place_here(Job& job, Coordinator& coordinator) {
   const bool reads = is_read(job.request.op);
   if (job.request.forwarded && !job.to.nobody_else && coordinator.term().quorum.may_be_passed_over()) {
@@ -325,7 +334,8 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   if (!job.request.forwarded && !window_of(channel_of(job)).try_turn(node_.now.monotonic))
     return Placed::nobody;
   // With N = 1, programs may rely on the order of writes across keys, so writes have waited in ColdWrites.
-  if ((reads || node_.home().n > 1) && prefetch_rows(node_, job))
+  if ((reads || node_.home().n > 1) && !reads_counter(job, coordinator.term().partition) &&
+      prefetch_rows(node_, job))
     return is_scan(job.request) ? Placed::scan_on_disk : Placed::on_disk;
   job.to.trace.wait_for(slow::Cause::queue, node_.now.monotonic);
   if (!retries_increment && (job.unsure || guarding_for(job) != Guarding::nothing)) {

@@ -72,6 +72,7 @@ class Router {
   // the event loop, or for large replies that have since been sent.
   bool may_go_on() const {
     return items_retried_ >= kItemsOfTurnMax || key_order_.may_release() || work_.out.any_for_router() ||
+           cold_writes_.may_go_on() ||
            ((!paused_readers_.empty() || replica_reads_.waits_for_replies()) && may_resume_reads());
   }
 

@@ -12,12 +12,12 @@ namespace {
 constexpr Duration kHoldRepeatedWithin = Duration::seconds(30), kHoldsHeardWithin = Duration::seconds(5);
 }  // namespace
 
-void SyncHolds::replace(NodeNumber peer, const std::vector<std::pair<PartitionId, crdt::DotSet>>& clocks,
-                        Instant now) {
-  if (clocks.empty() || canary("sync_holds_no_log"))
-    holds_.erase(peer);
-  else
-    holds_[peer] = {{clocks.begin(), clocks.end()}, now, now};
+void SyncHolds::add(NodeNumber peer, const std::vector<std::pair<PartitionId, crdt::DotSet>>& clocks,
+                    Instant now) {
+  if (clocks.empty() || canary("sync_holds_no_log")) return;
+  OfPeer& hold = holds_[peer];
+  hold.heard = hold.absent = now;
+  for (const auto& [partition, clock] : clocks) hold.clocks[partition] = clock;
 }
 
 void SyncHolds::expire(const NodeState& node) {
@@ -39,20 +39,16 @@ bool SyncHolds::may_be_incomplete(const NodeState& node) {
 
 crdt::DotSet SyncHolds::withheld(const NodeState& node, PartitionId partition,
                                  const crdt::DotSet& dots) const {
-  if (node.present.size() < 3 || canary("third_region_not_held")) return {};
-  const auto of_other_regions = [&](RegionId receiver) {
-    return crdt::restrict_to(dots, [&](const Actor& actor) {
-      const RegionId origin = node.region_of(actor.node);
-      return origin != node.region && origin != receiver;
-    });
-  };
-  if (may_be_incomplete(node)) return of_other_regions(node.region);
+  const bool withholds_all = node.present.size() > 2 && may_be_incomplete(node);
+  if ((holds_.empty() && !withholds_all) || canary("third_region_not_held")) return {};
+  crdt::DotSet foreign =
+      crdt::restrict_to(dots, [&](const Actor& actor) { return node.region_of(actor.node) != node.region; });
+  if (withholds_all) return foreign;
   crdt::DotSet out;
-  for (const auto& [peer, hold] : holds_) {
-    const RegionId receiver = node.region_of(peer);
-    if (const auto clock = hold.clocks.find(partition); clock != hold.clocks.end() && receiver != node.region)
-      out.join(crdt::minus(of_other_regions(receiver), clock->second));
-  }
+  for (const auto& [peer, hold] : holds_)
+    if (const auto clock = hold.clocks.find(partition);
+        clock != hold.clocks.end() && node.region_of(peer) != node.region)
+      out.join(crdt::minus(foreign, clock->second));
   return out;
 }
 

@@ -25,14 +25,15 @@ class SyncHolds {
     Instant heard, absent;  // These are the times of the latest request, and of the peer's latest absence.
   };
 
-  void replace(NodeNumber peer, const std::vector<std::pair<PartitionId, crdt::DotSet>>& clocks, Instant now);
+  void release(NodeNumber peer) { holds_.erase(peer); }
+  void add(NodeNumber peer, const std::vector<std::pair<PartitionId, crdt::DotSet>>& clocks, Instant now);
   void expire(const NodeState& node);
   const std::map<NodeNumber, OfPeer>& all() const { return holds_; }
 
   // Returns whether this process is so young that it may not have heard the holds of its predecessor again.
   static bool may_be_incomplete(const NodeState& node);
   // Returns those of `dots` that have to stay in the backlog for a receiver in another region. They stem from
-  // third regions, because the backlog waits for that receiver only for the updates of this region.
+  // other regions, because the backlog waits for that receiver's region only with the updates of this region.
   crdt::DotSet withheld(const NodeState& node, PartitionId partition, const crdt::DotSet& dots) const;
 
  private:
