@@ -20,10 +20,11 @@ bool Replica::has_other_value(const At& at, const RowFilter& is_changed, size_t 
   if (ends_with_item &&
       counts_.known_values(*this, last.substr(0, last.size() - sizeof(RowId))) > (is_loss ? changed : 0))
     return true;
-  // Large removals go through the items in order, so the remaining values follow the removed ones.
-  if (is_loss && ends_with_item) return has_value_row(rows_, at.prefix, is_changed, last);
   const Sweep* sweep = sweeps_.find(at.prefix);
-  return has_value_row(rows_, at.prefix, is_changed, sweep != nullptr ? sweep->cursor : BytesView());
+  const BytesView swept = sweep != nullptr ? sweep->cursor : BytesView();
+  // Large removals go through the items in order, so the remaining values follow the removed ones.
+  return has_value_row(rows_, at.prefix, is_changed, is_loss && ends_with_item ? last : swept,
+                       sweep != nullptr && sweep->may_have_left_items ? BytesView() : swept);
 }
 
 // `rows` are sorted, and are about to be stored. `are_all` says that no other row of the key holds a value.

@@ -159,6 +159,7 @@ void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
   std::vector<HeldRow> cleared;
   size_t looked_at = 0;
   Bytes last;
+  bool has_left_items = false;
   const auto visit = [&](BytesView key, BytesView bytes) {
     if (looked_at >= rows_max) return false;
     looked_at += held_weight(bytes);
@@ -168,6 +169,7 @@ void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
     at.leaf = placement_.leaf_of(parts->place.hash);
     HeldRow held = held_row(*parts, key, bytes, true);
     held.changed = sweep.strip(held.name, held.row);
+    has_left_items |= !held.row.live.empty();
     if (held.changed) cleared.push_back(std::move(held));
     return true;
   };
@@ -178,7 +180,7 @@ void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
   }
   store(at, cleared);
   keep_name(at.prefix);
-  sweeps_.advance(prefix, std::move(last));
+  sweeps_.advance(prefix, std::move(last), has_left_items);
   if (looked_at < rows_max || canary("sweep_ends_early")) {
     counts_.drop_uncleared(prefix);
     sweeps_.end_pass(prefix);

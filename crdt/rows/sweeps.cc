@@ -54,7 +54,9 @@ void Sweeps::forget_live(Sweep& sweep) {
 
 void Sweeps::note_item(BytesView prefix, const RowName& name, bool is_live) {
   const auto it = sweeps_.find(prefix);
-  if (it == sweeps_.end() || !it->second.live) return;
+  if (it == sweeps_.end()) return;
+  it->second.may_have_left_items |= is_live;
+  if (!it->second.live) return;
   if (is_live)
     live_names_ += it->second.live->insert(name).second ? 1 : 0;
   else
@@ -62,10 +64,17 @@ void Sweeps::note_item(BytesView prefix, const RowName& name, bool is_live) {
   if (live_names_ > kLiveNamesMax) forget_live(it->second);
 }
 
+void Sweeps::advance(const Bytes& prefix, Bytes&& cursor, bool has_left_items) {
+  Sweep& sweep = sweeps_.at(prefix);
+  sweep.cursor = std::move(cursor);
+  sweep.may_have_left_items |= has_left_items;
+}
+
 void Sweeps::end_pass(const Bytes& prefix) {
   const auto at = sweeps_.find(prefix);
   Sweep& sweep = at->second;
   sweep.cursor.clear();
+  sweep.may_have_left_items = false;
   if (std::exchange(sweep.again, false)) return;
   forget_live(sweep);
   sweeps_.erase(at);
@@ -116,6 +125,7 @@ Sweeps Sweeps::read(Reader& reader, PartitionId partition) {
     sweep.cursor = reader.bin();
     if (!sweep.cursor.empty() && !sweep.cursor.starts_with(prefix)) reader.fail("a clear of another key");
     sweep.again = reader.uint(1) == 1;
+    sweep.may_have_left_items = true;
     if (reader.ok()) out.sweeps_.emplace(std::move(prefix), std::move(sweep));
   }
   return out;

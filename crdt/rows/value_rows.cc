@@ -22,7 +22,7 @@ class ValueSearch {
       : rows_(rows), prefix_(prefix), is_ignored_(is_ignored) {}
 
   // One seek decides for most keys. Many journal records, or many items without values, end that walk.
-  bool in_all_rows() {
+  bool in_all_rows(BytesView first_item) {
     constexpr size_t kPassedItemsMax = 8;
     size_t passed = 0;
     bool is_cut_short = false;
@@ -33,7 +33,8 @@ class ValueSearch {
       return !is_cut_short;
     };
     rows_.walk_summaries(prefix_, key_end(prefix_), std::cref(visit));
-    return is_found_ || (is_cut_short && in_items(items_begin(prefix_)));
+    if (is_found_ || !is_cut_short) return is_found_;
+    return first_item.empty() ? in_items(items_begin(prefix_)) : in_items(first_item);
   }
 
   bool in_items(BytesView from) {
@@ -72,9 +73,10 @@ bool holds_value(const RowName& name, BytesView stored) {
   return lone_deadline_of(stored) != 0 || holds_value(name.tag, decode_stored(name, stored));
 }
 
-bool has_value_row(Rows& rows, BytesView prefix, const RowFilter& is_ignored, BytesView hint) {
+bool has_value_row(Rows& rows, BytesView prefix, const RowFilter& is_ignored, BytesView hint,
+                   BytesView first_item) {
   ValueSearch search(rows, prefix, is_ignored);
-  return (!hint.empty() && search.in_items(hint)) || search.in_all_rows();
+  return (!hint.empty() && search.in_items(hint)) || search.in_all_rows(first_item);
 }
 
 std::optional<uint8_t> counter_of(Rows& rows, BytesView prefix, KeyView key) {

@@ -17,9 +17,11 @@ bool holds_value(RowTag tag, const Row& row);
 bool holds_value(const RowName& name, BytesView stored);
 
 // Returns whether a row of the key holds a value, apart from the rows that `is_ignored` selects. The search
-// begins at the item with the row key `hint`, if that is not empty.
+// begins at the item with the row key `hint`, if that is not empty. The caller may know that no item before
+// the row key `first_item` holds a value.
 using RowFilter = std::function<bool(const RowName&)>;
-bool has_value_row(Rows& rows, BytesView prefix, const RowFilter& is_ignored = {}, BytesView hint = {});
+bool has_value_row(Rows& rows, BytesView prefix, const RowFilter& is_ignored = {}, BytesView hint = {},
+                   BytesView first_item = {});
 
 // Only its value tells whether a key that is shaped like a reply record, but has no mark, is a user's key.
 // Such keys are counted together, after the databases.

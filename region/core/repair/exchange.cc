@@ -505,6 +505,12 @@ void Exchanges::tick() {
       ++at;
       continue;
     }
+    // The deltas have arrived by another way. The pull would otherwise keep the sender's log (rule 113).
+    if (!running.begun && !running.lost && !running.lacks.empty() &&
+        wake_(partition)->data().clock().covers(running.lacks)) {
+      give_up((at++)->first, true);
+      continue;
+    }
     if (std::exchange(running.held, false)) ask(partition, running);
     // Retries back off, because asking again does not help a slow sender.
     // A pull is not unanswered while its chunk may be queued behind the chunks that are arriving.
