@@ -22,9 +22,10 @@ bool Replica::has_other_value(const At& at, const RowFilter& is_changed, size_t 
     return true;
   const Sweep* sweep = sweeps_.find(at.prefix);
   const BytesView swept = sweep != nullptr ? sweep->cursor : BytesView();
+  const BytesView first =
+      sweep == nullptr || sweep->first_kept.empty() ? swept : std::min<BytesView>(swept, sweep->first_kept);
   // Large removals go through the items in order, so the remaining values follow the removed ones.
-  return has_value_row(rows_, at.prefix, is_changed, is_loss && ends_with_item ? last : swept,
-                       sweep != nullptr && sweep->may_have_left_items ? BytesView() : swept);
+  return has_value_row(rows_, at.prefix, is_changed, is_loss && ends_with_item ? last : swept, first);
 }
 
 // `rows` are sorted, and are about to be stored. `are_all` says that no other row of the key holds a value.

@@ -158,8 +158,7 @@ void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
   At at{{}, prefix, 0};
   std::vector<HeldRow> cleared;
   size_t looked_at = 0;
-  Bytes last;
-  bool has_left_items = false;
+  Bytes last, first_kept;
   const auto visit = [&](BytesView key, BytesView bytes) {
     if (looked_at >= rows_max) return false;
     looked_at += held_weight(bytes);
@@ -169,7 +168,7 @@ void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
     at.leaf = placement_.leaf_of(parts->place.hash);
     HeldRow held = held_row(*parts, key, bytes, true);
     held.changed = sweep.strip(held.name, held.row);
-    has_left_items |= !held.row.live.empty();
+    if (first_kept.empty() && !held.row.live.empty()) first_kept = key;
     if (held.changed) cleared.push_back(std::move(held));
     return true;
   };
@@ -180,7 +179,7 @@ void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
   }
   store(at, cleared);
   keep_name(at.prefix);
-  sweeps_.advance(prefix, std::move(last), has_left_items);
+  sweeps_.advance(prefix, std::move(last), first_kept);
   if (looked_at < rows_max || canary("sweep_ends_early")) {
     counts_.drop_uncleared(prefix);
     sweeps_.end_pass(prefix);

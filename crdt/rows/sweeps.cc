@@ -9,6 +9,10 @@ namespace atolldb::crdt {
 
 namespace {
 constexpr size_t kSweepFields = 4;  // the fields of an encoded Sweep
+
+void note_kept(Sweep& sweep, BytesView key) {
+  if (sweep.first_kept.empty() || key < sweep.first_kept) sweep.first_kept = key;
+}
 }  // namespace
 
 bool Sweep::strip(const RowName& name, Row& row) const {
@@ -55,7 +59,7 @@ void Sweeps::forget_live(Sweep& sweep) {
 void Sweeps::note_item(BytesView prefix, const RowName& name, bool is_live) {
   const auto it = sweeps_.find(prefix);
   if (it == sweeps_.end()) return;
-  it->second.may_have_left_items |= is_live;
+  if (is_live) note_kept(it->second, row_key(prefix, name));
   if (!it->second.live) return;
   if (is_live)
     live_names_ += it->second.live->insert(name).second ? 1 : 0;
@@ -64,17 +68,17 @@ void Sweeps::note_item(BytesView prefix, const RowName& name, bool is_live) {
   if (live_names_ > kLiveNamesMax) forget_live(it->second);
 }
 
-void Sweeps::advance(const Bytes& prefix, Bytes&& cursor, bool has_left_items) {
+void Sweeps::advance(const Bytes& prefix, Bytes&& cursor, BytesView first_kept) {
   Sweep& sweep = sweeps_.at(prefix);
   sweep.cursor = std::move(cursor);
-  sweep.may_have_left_items |= has_left_items;
+  if (!first_kept.empty()) note_kept(sweep, first_kept);
 }
 
 void Sweeps::end_pass(const Bytes& prefix) {
   const auto at = sweeps_.find(prefix);
   Sweep& sweep = at->second;
   sweep.cursor.clear();
-  sweep.may_have_left_items = false;
+  sweep.first_kept.clear();
   if (std::exchange(sweep.again, false)) return;
   forget_live(sweep);
   sweeps_.erase(at);
@@ -125,7 +129,7 @@ Sweeps Sweeps::read(Reader& reader, PartitionId partition) {
     sweep.cursor = reader.bin();
     if (!sweep.cursor.empty() && !sweep.cursor.starts_with(prefix)) reader.fail("a clear of another key");
     sweep.again = reader.uint(1) == 1;
-    sweep.may_have_left_items = true;
+    sweep.first_kept = items_begin(prefix);
     if (reader.ok()) out.sweeps_.emplace(std::move(prefix), std::move(sweep));
   }
   return out;

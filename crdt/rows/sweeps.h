@@ -32,8 +32,8 @@ struct Sweep {
   // list is dropped at a restart, and when it grows too large.
   std::optional<std::set<RowName>> live;
   DotSet erased = {};  // A fence also removes the totals with these dots.
-  // If false, no item up to the cursor has a live dot. A restart sets it, because it is not stored.
-  bool may_have_left_items = false;
+  // No item before this row key and the cursor has a live dot. A restart resets it to the first item.
+  Bytes first_kept = {};
 
   // Removes the cleared dots from a row, and returns whether it had any. The dots are not added to the row's
   // context, because the header's context applies to all items.
@@ -59,7 +59,8 @@ class Sweeps {
   // Records that an item row was stored or erased.
   void note_item(BytesView prefix, const RowName& name, bool is_live);
   // advance() and end_pass() record the progress of the key's sweep.
-  void advance(const Bytes& prefix, Bytes&& cursor, bool has_left_items);
+  // `first_kept` is the row key of the step's first row that still has a live dot, or empty.
+  void advance(const Bytes& prefix, Bytes&& cursor, BytesView first_kept);
   void end_pass(const Bytes& prefix);
   // Returns a copy that is limited to one key.
   Sweeps of_key(const Bytes& prefix) const;

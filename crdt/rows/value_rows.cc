@@ -32,9 +32,10 @@ class ValueSearch {
       is_cut_short = name.tag > RowTag::total && ++passed == kPassedItemsMax;
       return !is_cut_short;
     };
-    rows_.walk_summaries(prefix_, key_end(prefix_), std::cref(visit));
-    if (is_found_ || !is_cut_short) return is_found_;
-    return first_item.empty() ? in_items(items_begin(prefix_)) : in_items(first_item);
+    rows_.walk_summaries(prefix_, first_item.empty() ? key_end(prefix_) : items_begin(prefix_),
+                         std::cref(visit));
+    if (!first_item.empty()) return is_found_ || in_items(first_item);
+    return is_found_ || (is_cut_short && in_items(items_begin(prefix_)));
   }
 
   bool in_items(BytesView from) {
