@@ -29,6 +29,7 @@ class ObservedStore final : public storage::Store {
   // Lets a quarter of all seeds make scans wait, as if their pages were on the disk. A step then waits for up
   // to two of its calls. Nothing is drawn from the simulation's random streams.
   void delay_scans(uint64_t seed);
+  bool has_delayed_scan() const { return has_delayed_; }
 
   Status recover(const RecordVisitor& old, const RecordVisitor& apply, storage::LogRange known = {}) override;
   Result<std::vector<storage::LogPosition>> commit(storage::Batch&& batch) override;

@@ -439,7 +439,8 @@ void World::disk_done(uint32_t i, storage::Job job) {
     due = Instant::never();
     store.complete(job, now_);
   }
-  if (store.has_news()) call(i, [&](node::Engine& engine) { engine.handle_storage(now_for(i)); });
+  if (store.has_news() || machine.process->store.has_delayed_scan())
+    call(i, [&](node::Engine& engine) { engine.handle_storage(now_for(i)); });
   flush(i, "news of the disk");
 }
 
@@ -473,7 +474,9 @@ void World::work_disk(uint32_t i) {
     machine.process->news_coming = true;
     queue_.push(now_, EventKind::storage, i, kWake, machine.generation);
   }
-  const Instant wake = store.wake_at();
+  constexpr Duration kFetchTime = Duration::millis(1);  // for the pages of one step of a scan
+  const Instant wake = std::min(
+      store.wake_at(), machine.process->store.has_delayed_scan() ? now_ + kFetchTime : Instant::never());
   if (wake != Instant::never() && wake < machine.process->wake_at) {
     machine.process->wake_at = wake;
     queue_.push(std::max(now_, wake), EventKind::storage, i, kWake, machine.generation);
