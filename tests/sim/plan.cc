@@ -41,7 +41,8 @@ void draw_thresholds(const Scenario& scenario, WorldOptions& world) {
   world.clears.sync_resumed_within = Duration::seconds(20);
   if (dice.chance(1, 2)) world.clears.sync_refreshed_every = Duration::seconds(2);
   if (dice.chance(1, 2)) world.clears.replayed_into_gap_max = 4;
-  if (dice.chance(1, 4)) world.clears.sync_chunk_bytes = 2U << 10;
+  // Without slots, clients wait for the merge of a sync, and tiny chunks would make them wait too long.
+  if (world.by_slots && dice.chance(1, 4)) world.clears.sync_chunk_bytes = 2U << 10;
   world.clears.sync_chunk_bytes = scenario.sync_chunk_bytes.value_or(world.clears.sync_chunk_bytes);
 }
 
@@ -53,6 +54,8 @@ void draw_sites(const Scenario& scenario, WorldOptions& world) {
       dice.chance(1, 4))
     return;
   world.stretched = world.by_slots = true;
+  // A sync between sites moves one chunk per round trip.
+  world.clears.sync_chunk_bytes = std::max<size_t>(world.clears.sync_chunk_bytes, 8U << 10);
   world.zones = 3;
   auto& delays = world.network.site_delays;
   delays.assign(world.zones, std::vector<Duration>(world.zones));
