@@ -26,7 +26,7 @@ def fill(port: int, keys: int = KEYS, size: int = VALUE_BYTES) -> None:
     step = max(1, 500_000 // (size + 100))
     with Client(port) as client:
         for first in range(0, keys, step):
-            writes = [("SET", f"data:{number}", NOISE[number % 9973:][:size])
+            writes = [("SET", f"data:{number}", random.randbytes(size))
                       for number in range(first, min(keys, first + step))]
             for write, reply in zip(writes, pipeline(client, writes)):
                 if reply != "OK":
@@ -73,9 +73,10 @@ class Repairs(ClusterTest):
             fill(cluster.port("eu-1"))
             leaver = max(cluster.names(), key=lambda node: cluster.status(node)["partitions"])
             stayers = [node for node in cluster.names() if node != leaver]
-            with writing(cluster.port(stayers[0])):
+            with writing(cluster.port(stayers[0])) as written:
                 cluster.run("node", "out", leaver, "-t", cluster.topology)
-            self.assertLess(sum(cluster.status(node)["bytes_moved"] for node in cluster.names()), 1.3 * DATA_BYTES)
+            moved = sum(cluster.status(node)["bytes_moved"] for node in cluster.names())
+            self.assertLess(moved, 1.2 * DATA_BYTES + written[0])
             self.assert_converges(cluster, *stayers)
 
     def test_a_sync_between_regions_resumes_after_restarts_of_both_sides(self) -> None:
@@ -95,9 +96,12 @@ class Repairs(ClusterTest):
                            lambda: "us-1 is fetching 1 partition: " in cluster.atoll("status", check=False))
                 process.kill()
             with launched(cluster, "us-1"):
-                wait_until("the sync resumes", lambda: repair()["bytes_done"] > DATA_BYTES / 10)
-                self.assertLess(repair()["bytes_left"], 0.7 * DATA_BYTES)
+                wait_until("the sync resumes", lambda: repair()["resumes"] == 1)
+                self.assertGreater(repair()["bytes_done"], DATA_BYTES / 5)
+                wait_until("more has arrived", lambda: repair()["bytes_done"] > 0.4 * DATA_BYTES)
                 cluster.kill("eu-1")
+                wait_until("eu-1 counts as down", lambda: repair()["stalled_ms"] > 4000)
+                self.assertTrue(0 < repair()["bytes_left"] < 0.7 * DATA_BYTES, repair())
                 cluster.start("eu-1")
                 wait_until("the sync resumes again", lambda: repair()["resumes"] == 2)
                 wait_until("us-1 votes", lambda: cluster.status("us-1")["standing"] == "vote")

@@ -181,7 +181,7 @@ bool Exchanges::begin(Partition& partition, Running& running, const Chunk& chunk
   difference.equal = crdt::leaves_of(chunk.equal);
   if (running.kind == PullKind::resume) {
     if (paused_.erase(partition.id) == 0) return false;
-    meter_.note_resumed();
+    meter_.note_resumed(partition.id, uint64_t{partition.staging.staged()} * kChunkBytes);
     node_.note(LogLevel::info, "a sync resumes partition=" + std::to_string(raw(partition.id)) +
                                    " peer=" + node_.name_of(running.from));
   } else if (chunk.equal.empty()) {
@@ -325,11 +325,11 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   if (running.scan == 0 && chunk.serial != 0) are_partitions_small_ = !is(kRows, chunk.next);
   running.scan = chunk.scan;
   running.taken = chunk.serial;
-  running.bytes_left = chunk.bytes_left;
   running.bytes += bytes.size();
   ++running.chunks;
   ++progress_;
-  if (running.kind != PullKind::refresh) meter_.note_fetched(node_.now.monotonic, bytes.size());
+  if (running.kind != PullKind::refresh)
+    meter_.note_fetched(node_.now.monotonic, chunk.partition, bytes.size(), chunk.bytes_left);
   batch.records.push_back(bytes);
   keep_aside(partition, record, bytes, batch);
   journal_.commit_from_reserve(std::move(batch));

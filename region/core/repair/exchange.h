@@ -182,7 +182,6 @@ class Exchanges {
     PullKind kind = PullKind::ordinary;
     Instant began;
     uint64_t chunks = 0, bytes = 0;  // This pull has stored these.
-    uint64_t bytes_left = 0;         // See Chunk::bytes_left.
     uint64_t taken = 0;              // This is the serial number of the last stored chunk of a streamed sync.
     // The version vector and leaf sums that this replica had when it chose `id`, for a sync by difference. A
     // repeated request sends the same values.

@@ -73,7 +73,9 @@ SyncProgress::Report Exchanges::report() const {
   for (const auto& [id, running] : pulls_)
     if (running.kind != PullKind::refresh) partitions.insert(id);
   for (const Wanted& wanted : queue_)
-    if (!wanted.is_refresh && node_.peers.up(wanted.from)) partitions.insert(wanted.partition);
+    if (!wanted.is_refresh &&
+        (node_.peers.up(wanted.from) || (wanted.lost && !finished_.contains(wanted.partition))))
+      partitions.insert(wanted.partition);
   out.partitions = partitions.size();
   for (const PartitionId id : partitions) {
     const StagedChunks& staging = wake_(id)->staging;
@@ -82,11 +84,13 @@ SyncProgress::Report Exchanges::report() const {
     const uint64_t stored =
         staging.left() * (has_begun ? pull->second.bytes / pull->second.chunks : kChunkBytes);
     out.bytes_unmerged += stored;
-    if (has_begun)
-      out.bytes_left += pull->second.bytes_left;
+    if (const std::optional<uint64_t> left = meter_.bytes_left(id);
+        left && (has_begun || paused_.contains(id)))
+      out.bytes_left += *left;
     else if (!staging.complete() && !finished_.contains(id))
       out.bytes_left += meter_.usual_size() - std::min(meter_.usual_size(), stored);
   }
+  out.bytes_done = std::max(out.bytes_done, out.bytes_unmerged);
   if (out.stalled_for >= kExplainedAfter) out.obstacle = find_obstacle();
   return out;
 }

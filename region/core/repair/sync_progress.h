@@ -4,6 +4,8 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
+#include <optional>
 #include <string>
 
 #include "crdt/base/ids.h"
@@ -32,14 +34,17 @@ class SyncProgress {
 
   // Call this in every tick.
   void observe(Instant now, bool is_repairing);
-  void note_fetched(Instant now, uint64_t bytes);
+  void note_fetched(Instant now, PartitionId partition, uint64_t bytes, uint64_t bytes_left);
   void note_merged(Instant now) { progressed_ = now; }
   // Records the size of a partition's first sync, from which the size of the waiting partitions is estimated.
   void note_size(uint64_t bytes);
   void note_restart(const Restart& restart);
-  void note_resumed() { ++resumes_; }
+  // `stored_bytes` count as done if an earlier process has fetched them.
+  void note_resumed(PartitionId partition, uint64_t stored_bytes);
 
   uint64_t usual_size() const { return sized_syncs_ == 0 ? 0 : sized_bytes_ / sized_syncs_; }
+  // Returns the sender's latest estimate, which also holds while the sync is interrupted.
+  std::optional<uint64_t> bytes_left(PartitionId partition) const;
   Duration stalled_for(Instant now) const { return is_repairing_ ? now - progressed_ : Duration{}; }
   // Returns a report with the fields that this object knows.
   Report report(Instant now) const;
@@ -55,7 +60,9 @@ class SyncProgress {
 
   bool is_repairing_ = false;
   Instant began_, progressed_;
-  uint64_t bytes_ = 0, sized_bytes_ = 0, sized_syncs_ = 0;  // These three start at 0 with each repair.
+  // These five start empty with each repair.
+  uint64_t bytes_ = 0, inherited_bytes_ = 0, sized_bytes_ = 0, sized_syncs_ = 0;
+  std::map<PartitionId, uint64_t> bytes_left_;
   std::deque<Sample> samples_;
   uint64_t restarts_ = 0, resumes_ = 0;
   std::deque<Restart> latest_restarts_;

@@ -27,7 +27,8 @@ std::string restart_cause(const Json& restart) {
            (needed > 0 ? ", for which its log needed " + human_bytes(needed) : "") + "; give " + from +
            " more disk space, or write less until the sync has ended";
   if (why == "disk_full") return "the receiving disk was full; free or add space";
-  if (why == "other_sender") return "it now comes from " + from + ", which is in another region";
+  if (why == "other_sender")
+    return "it now comes from " + from + ", and the part that had arrived came from a different region";
   if (why == "unresumable") return "the data of " + from + " does not fit the part that had arrived";
   return "the sync from " + from + " was interrupted, and could not be resumed";
 }
@@ -46,7 +47,9 @@ Lines find_repairs(const Reports& nodes) {
                        (partitions == 1 ? " partition: " : " partitions: ") +
                        human_bytes(repair.value("bytes_done", 0.0)) + " done";
     if (unmerged > 0) line += " (" + human_bytes(unmerged) + " not merged yet)";
-    line += ", about " + human_bytes(left) + " left, at " + human_bytes(rate) + "/s";
+    // After its restart, a node has no estimate until a sender answers.
+    if (left > 0) line += ", about " + human_bytes(left) + " left";
+    line += ", at " + human_bytes(rate) + "/s";
     if (rate > 0 && left > rate) line += ", for about " + rough_duration(left / rate);
     lines.push_back(std::move(line));
   }
