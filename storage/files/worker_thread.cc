@@ -1,12 +1,11 @@
 #include "storage/files/worker_thread.h"
 
 #include <pthread.h>
-#include <sched.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 
 #include <chrono>
 #include <cstdint>
+
+#include "storage/files/thread_priority.h"
 
 namespace atolldb::storage {
 namespace {
@@ -18,22 +17,6 @@ constexpr int64_t kLongTimes = 10;
 
 Instant now() {
   return {std::chrono::duration_cast<std::chrono::nanoseconds>(Clock::now().time_since_epoch()).count()};
-}
-
-// Of the calling thread. Older kernels pass it over; where a sandbox forbids it, the thread runs as others
-// do.
-void shorten_slices() {
-  struct {
-    uint32_t size, policy;
-    uint64_t flags;
-    int32_t nice;
-    uint32_t priority;
-    uint64_t slice_ns, deadline_ns, period_ns;
-  } attributes{};
-  if (::syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0) return;
-  if (attributes.policy != SCHED_OTHER) return;
-  attributes.slice_ns = 100'000;  // the least there is
-  ::syscall(SYS_sched_setattr, 0, &attributes, 0);
 }
 
 }  // namespace
@@ -78,7 +61,7 @@ void WorkerThread::work() {
 }
 
 void WorkerThread::run() {
-  if (prompt_) shorten_slices();
+  if (prompt_) run_promptly();
   for (;;) {
     woken_ = false;  // what changes from here on is looked for again
     Instant at;

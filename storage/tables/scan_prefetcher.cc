@@ -6,6 +6,8 @@
 #include <system_error>
 #include <utility>
 
+#include "storage/files/thread_priority.h"
+
 namespace atolldb::storage {
 namespace {
 
@@ -118,6 +120,7 @@ bool ScanPrefetcher::take_part(Step& step) const {
 }
 
 void ScanPrefetcher::work() {
+  run_in_background();
   std::unique_lock lock(mutex_);
   while (true) {
     has_work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });

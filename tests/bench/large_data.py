@@ -3,8 +3,8 @@
 
     sudo unshare --net tests/bench/large_data.py [--build build] [--gigabytes 12]
 
-Three nodes hold values of 100 bytes to 10 KB. The benchmark replaces a disk, adds and removes a node, takes a backup,
-completes a scrub and adds a region. It does so at a tenth of the size, and then at the full size. It fails if a step
+Three nodes hold values of 100 bytes to 10 KB. The benchmark completes a scrub, replaces a disk, adds and removes a
+node, takes a backup and adds a region. It does so at a tenth of the size, and then at the full size. It fails if a step
 does not end, if ten times the data costs over twelve times the time or twice the memory, or if a step makes the p99
 latency of cached keys more than three times that of the idle cluster.
 
@@ -70,6 +70,14 @@ def fill(port: int, keys: int) -> None:
                 say(f"{first / keys:.0%} of the keys are written")
 
 
+def warm_up(cluster: Cluster) -> None:
+    for node in cluster.names():
+        with Client(cluster.port(node)) as client:
+            client.raw(b"".join(Client.encode("GET", f"key:{number:012}") for number in range(WARM_KEYS)))
+            for _ in range(WARM_KEYS):
+                client.read()
+
+
 def run_load(port: int, keys: int, ends: Any, results: Any) -> None:
     draw = random.Random()
 
@@ -95,12 +103,12 @@ class Steps:
         self.cluster, self.keys, self.limit_seconds = cluster, keys, limit_seconds
 
     def all(self) -> dict[str, Callable[[], bool]]:
-        return {IDLE: self.rest,
+        return {"scrub": self.scrub,
+                IDLE: self.rest,
                 "replace a disk": self.replace_disk,
                 "add a node": lambda: self.succeeds("node", "in", "eu-4"),
                 "remove a node": lambda: self.succeeds("node", "out", "eu-4"),
                 "backup": lambda: self.succeeds("backup", "--to", os.path.join(self.cluster.root, "backups")),
-                "scrub": self.scrub,
                 "add a region": self.add_region}
 
     def succeeds(self, *words: str) -> bool:
@@ -123,17 +131,20 @@ class Steps:
         time.sleep(10)
         return True
 
-    def replace_disk(self) -> bool:
+    def lose_disk(self) -> None:
+        """The failover is no part of the repair, so it precedes the measurement."""
         self.cluster.kill("eu-2")
         self.cluster.wipe("eu-2")
+        time.sleep(3)
+
+    def replace_disk(self) -> bool:
         self.succeeds("dev", "start", "eu-2")
         return self.reaches("eu-2", lambda metrics: metrics["atoll_ready"] == 1)
 
     def scrub(self) -> bool:
-        """A node checks all its rows after a crash."""
-        self.cluster.kill("eu-3")
-        self.succeeds("dev", "start", "eu-3")
-        return self.reaches("eu-3", lambda metrics: metrics["atoll_rows_checked_total"] >= self.keys)
+        """Every node checks all its rows after its start. The cluster is idle only when all have finished."""
+        return all(self.reaches(node, lambda metrics: metrics["atoll_rows_checked_total"] >= self.keys)
+                   for node in ("eu-1", "eu-2", "eu-3"))
 
     def add_region(self) -> bool:
         self.cluster.regions.append("us")
@@ -173,16 +184,18 @@ def measure(build: str, gigabytes: float, limit_seconds: float) -> dict[str, Res
         with Watcher(cluster.dir, memory_megabytes) as watcher:
             cluster.dev("up")
             steps = Steps(cluster, keys, limit_seconds)
-            measure_step(steps.rest, steps, watcher)  # The warm keys come into memory.
+            warm_up(cluster)
             for name, step in steps.all().items():
-                result = measure_step(step, steps, watcher)
-                if name != IDLE:
-                    of_clients = results[IDLE].sent_megabytes * result.seconds / results[IDLE].seconds
-                    result = result._replace(sent_megabytes=max(0, result.sent_megabytes - of_clients))
-                results[name] = result
-                print(row_of(gigabytes, name, result), flush=True)
-                if not result.has_ended:
+                if step == steps.replace_disk:
+                    steps.lose_disk()
+                result = results[name] = measure_step(step, steps, watcher)
+                say(f"{name}: {result.seconds:.0f} s, with a p99 latency of {result.p99_ms:.1f} ms")
+                if not result.has_ended and IDLE in results:
                     break
+    for name, result in results.items():
+        of_clients = 0 if name == IDLE else results[IDLE].sent_megabytes * result.seconds / results[IDLE].seconds
+        sent_megabytes = max(0, result.sent_megabytes - of_clients)
+        print(row_of(gigabytes, name, result._replace(sent_megabytes=sent_megabytes)), flush=True)
     return results
 
 

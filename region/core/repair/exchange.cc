@@ -327,6 +327,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   running.taken = chunk.serial;
   running.bytes += bytes.size();
   ++running.chunks;
+  note_chunk(chunk);
   ++progress_;
   if (running.kind != PullKind::refresh)
     meter_.note_fetched(node_.now.monotonic, chunk.partition, bytes.size(), chunk.bytes_left);

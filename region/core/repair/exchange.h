@@ -359,6 +359,7 @@ class Exchanges {
                   storage::Batch& batch);
   bool admit_merge(const Partition& partition);
   bool awaits_chunk(const Partition& partition) const;
+  void note_chunk(const Chunk& chunk) const;
   void apply_some(PartitionId partition);
   enum class Applied : uint8_t { chunk, all, later, reading };
   Result<Applied> apply_next(Partition& partition, Bytes& chunk, storage::Batch& batch, bool replayed);

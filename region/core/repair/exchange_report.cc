@@ -40,6 +40,11 @@ uint64_t Exchanges::estimate_bytes_left(const Partition& partition, const Servin
   return bytes + (backlog.empty() ? 0 : deltas * (backlog.bytes() / (backlog.end() - backlog.begin())));
 }
 
+void Exchanges::note_chunk(const Chunk& chunk) const {
+  if (chunk.units.size() >= node_.clears.sync_chunk_bytes / 2)
+    work_.counted.last_full_chunk = node_.now.monotonic;
+}
+
 bool Exchanges::is_repairing() const {
   const auto is_first = [](const auto& pull) { return pull.second.kind != PullKind::refresh; };
   const auto may_run = [this](const Wanted& w) { return !w.is_refresh && node_.peers.up(w.from); };

@@ -190,6 +190,7 @@ Exchanges::Step Exchanges::send_chunk(Partition& partition, Scans::iterator scan
     if (serving.awaited) out.awaited = *serving.awaited;
   }
   if (!partition.members().has(to)) work_.counted.bytes_taught += out.units.size();
+  note_chunk(out);
   // The chunk is sent only when this node's log is synced, because the receiver will acknowledge its updates.
   if (serving.has_credit()) {
     out.serial = ++serving.serial;

@@ -96,6 +96,12 @@ void Scrub::plan() {
   if (due_.empty()) unsaved_since_.reset();
 }
 
+// A long sync needs the disk more urgently, and verifies the rows that it sends.
+bool Scrub::is_busy() const {
+  constexpr Duration kAfterSync = Duration::seconds(2);
+  return load_.is_busy() || node_.now.monotonic < work_.counted.last_full_chunk + kAfterSync;
+}
+
 void Scrub::step() {
   const Instant now = node_.now.monotonic;
   next_step_ = Instant::never();
@@ -103,7 +109,7 @@ void Scrub::step() {
   if (!may_run() || due_.empty()) return;
   load_.measure(now, node_.host.idle_time());
   Partition& partition = *partitions_.at(due_.back());
-  if (load_.is_busy() && now < busy_until_)
+  if (is_busy() && now < busy_until_)
     next_step_ = std::min(busy_until_, now + LoopLoad::kPeriod);
   else if (!windows_.admit_step(node_.store, unchecked_rows(partition)))
     next_step_ = now + ScanWindows::kLookAgain;
@@ -158,8 +164,7 @@ Duration Scrub::busy_pause(const Partition& partition, const crdt::LeafDigests::
 void Scrub::save_progress() {
   const Instant now = node_.now.monotonic;
   if (!unsaved_since_) unsaved_since_ = now;
-  if (now - *unsaved_since_ < (load_.is_busy() ? kBusySaveEvery : kSaveEvery) || !node_.store.has_room())
-    return;
+  if (now - *unsaved_since_ < (is_busy() ? kBusySaveEvery : kSaveEvery) || !node_.store.has_room()) return;
   unsaved_since_ = now;
   journal_.store.want_checkpoint();
 }

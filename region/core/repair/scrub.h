@@ -71,6 +71,7 @@ class Scrub {
   };
 
   bool may_run() const { return !node_.own.joining && held_.damaged.empty() && !partitions_.empty(); }
+  bool is_busy() const;
   void plan();
   void make_due(PartitionId partition);
   bool has_grown() const;

@@ -93,6 +93,7 @@ struct Work {
     uint64_t elections = 0;            // elections of a partition's coordinator that this node has won
     uint64_t overload_refusals = 0;    // requests that were refused after a long wait for admission (rule 77)
     Instant last_overload{INT64_MIN / 2};
+    Instant last_full_chunk{INT64_MIN / 2};  // A sync has sent or received a full chunk of rows then.
     using ByDatabase = std::array<uint64_t, kDatabases>;
     ByDatabase evicted = {};            // keys that this node has evicted (rule 106)
     ByDatabase evicted_oversized = {};  // those of them that were larger than a key of their cache may be
