@@ -185,6 +185,8 @@ void add_repair(Families& families, const json& repair) {
   families.gauge("atoll_repair_stalled_seconds",
                  "Time for which the running repair has neither fetched nor merged.",
                  number(repair, "stalled_ms") / 1000);
+  families.counter("atoll_repair_fetched_bytes_total", "Bytes that all repairs of this process have fetched.",
+                   number(repair, "bytes_fetched"));
   families.counter("atoll_repair_resumes_total",
                    "Interrupted syncs that have continued with their stored chunks.",
                    number(repair, "resumes"));

@@ -259,6 +259,7 @@ json repair_json(region::Node& node) {
           {"age_ms", report.age.as_millis()},
           {"stalled_ms", report.stalled_for.as_millis()},
           {"obstacle", report.obstacle},
+          {"bytes_fetched", meter.fetched_bytes()},
           {"resumes", meter.resumes()},
           {"restarts", meter.restarts()},
           {"latest_restarts", restarts}};

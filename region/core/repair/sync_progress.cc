@@ -28,6 +28,7 @@ void SyncProgress::observe(Instant now, bool is_repairing) {
 void SyncProgress::note_fetched(Instant now, PartitionId partition, uint64_t bytes, uint64_t bytes_left) {
   if (stalled_for(now) > kRateRestartsAfter) samples_ = {{now, bytes_}};
   bytes_ += bytes;
+  fetched_bytes_ += bytes;
   bytes_left_[partition] = bytes_left;
   progressed_ = now;
 }

@@ -51,6 +51,7 @@ class SyncProgress {
   const std::deque<Restart>& latest_restarts() const { return latest_restarts_; }
   uint64_t restarts() const { return restarts_; }
   uint64_t resumes() const { return resumes_; }
+  uint64_t fetched_bytes() const { return fetched_bytes_; }
 
  private:
   struct Sample {
@@ -64,7 +65,7 @@ class SyncProgress {
   uint64_t bytes_ = 0, inherited_bytes_ = 0, sized_bytes_ = 0, sized_syncs_ = 0;
   std::map<PartitionId, uint64_t> bytes_left_;
   std::deque<Sample> samples_;
-  uint64_t restarts_ = 0, resumes_ = 0;
+  uint64_t restarts_ = 0, resumes_ = 0, fetched_bytes_ = 0;
   std::deque<Restart> latest_restarts_;
 };
 
