@@ -105,7 +105,7 @@ class Repairs(ClusterTest):
                 cluster.start("eu-1")
                 wait_until("the sync resumes again", lambda: repair()["resumes"] == 2)
                 wait_until("us-1 votes", lambda: cluster.status("us-1")["standing"] == "vote")
-                self.assertLess(cluster.metrics("eu-1")['atoll_wan_bytes_total{from="eu",to="us"}'], 0.7 * DATA_BYTES)
+                self.assertLess(cluster.metrics("eu-1")['atoll_wan_bytes_total{direction="sent"}'], 0.7 * DATA_BYTES)
                 self.assert_converges(cluster, "us-1")
 
     def test_a_returning_node_gets_no_backlog_before_its_sync(self) -> None:

@@ -53,7 +53,11 @@ void retain_log(const NodeState& node, storage::Store& store, const Partitions& 
     backlog.drop_before(begin);
     if (!backlog.empty()) keep_from = std::min(keep_from, backlog.at(backlog.begin()).at);
   }
-  if (!SyncHolds::may_be_incomplete(node)) store.hold_log(first_held(node, partitions, exchanges));
+  const std::optional<storage::LogPosition> held = first_held(node, partitions, exchanges);
+  if (!SyncHolds::may_be_incomplete(node))
+    store.hold_log(held);
+  else if (held)  // A hold that has not been repeated yet may begin earlier.
+    store.hold_log(store.log_begin());
   store.release_log(keep_from);
 }
 
