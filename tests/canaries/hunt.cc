@@ -373,7 +373,7 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
     const auto wrong = sim::run_healing(where, seed);
     return wrong ? Catch{"healing", *wrong} : Catch{};
   }
-  if (where.starts_with("backlog: ") || where.starts_with("large: ")) {
+  if (where.starts_with("backlog: ") || where.starts_with("large: ") || where.starts_with("repair: ")) {
     const auto wrong = sim::run_backlog(where, seed);
     return wrong ? Catch{"backlogs", *wrong} : Catch{};
   }

@@ -137,17 +137,20 @@ void replace_disk_under_writes(uint64_t seed) {
 void pull_again_from_backlog(uint64_t seed) {
   RepairStage s(RepairStage::options(seed, 1, 3));
   s.fill();
-  s.silent = {1};
+  s.loses = [](uint32_t to, BytesView frame) {
+    return to == 1 && testing::has(frame, region::MessageType::pull);
+  };
   s.replace_disk();
   s.await([&] { return s.world.rows_stored(s.receiver) >= RepairStage::kKeys; },
           "the first pull does not end");
   s.world.run_for(Duration::seconds(2));
-  for (int i = 0; i < 100; ++i) s.put(0, "key" + std::to_string(i), RepairStage::kValueBytes);
+  for (int i = 0; i < 170; ++i) s.put(0, "key" + std::to_string(i), RepairStage::kValueBytes);
   s.erase(0, "key200");
   const auto rows_read = [&] { return s.world.rows_passed(1); };
   s.world.run_for(Duration::seconds(2));
   const uint64_t before = rows_read();
   s.world.kill(s.receiver, false);
+  s.loses = {};
   s.silent = {0};
   s.world.start(s.receiver);
   s.await([&] { return s.world.rows_stored(s.receiver) < RepairStage::kKeys; },

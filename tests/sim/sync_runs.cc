@@ -113,6 +113,9 @@ class SyncStage : public Stage {
 void sync_beyond_handover(uint64_t seed, uint32_t region) {
   SyncStage s(SyncStage::with_short_log(seed, 3));
   s.begin_long_sync();
+  s.world.on_line = [](Instant, uint32_t, LogLevel, std::string_view line) {
+    expect(!line.starts_with("a sync resumes"), "a handover has interrupted the sync");
+  };
   s.hand_over(region);
   for (int i = 0; i < 20; ++i) s.set(s.replica(0, 1), "later" + std::to_string(i), "value");
   s.await([&] { return s.has(s.replica(1, 1), "key0"); }, "the sync does not arrive");

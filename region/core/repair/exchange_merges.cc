@@ -50,7 +50,6 @@ void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
   if (partition.data().is_half_merged() || held_.damaged.contains(id) || !admit_merge(partition)) return;
   if (partition.rows_ahead() && !end_scans(id)) return;
-  const size_t full_chunk_bytes = std::min(kChunkBytes, 32 * node_.clears.sync_chunk_bytes);
   for (size_t bytes = 0; bytes < kApplyBytes && node_.store.has_reserve();) {
     if (!may_receive(id, MovePace::Step::merge)) return;
     Bytes chunk;
@@ -59,7 +58,7 @@ void Exchanges::apply_some(PartitionId id) {
     const Result<Applied> applied =
         awaits_chunk(partition) ? Applied::reading : apply_next(partition, chunk, batch, false);
     if (applied && *applied == Applied::reading) return static_cast<void>(reading_merges_.insert(id));
-    bytes += std::max(chunk.size(), full_chunk_bytes);  // A short chunk may stand for large rows.
+    bytes += std::max(chunk.size(), kChunkBytes);  // A short chunk may stand for large rows.
     note_received(id, MovePace::Step::merge, chunk.size());
     if (!applied) {
       node_.note(LogLevel::error, "an exchange brought bytes that cannot be read partition=" +
