@@ -63,6 +63,7 @@ class KeyCountHistory {
     const size_t count = dice_.chance(1, 4) ? names_.size() - dice_.below(2) : 1 + dice_.below(3);
     const std::vector<BytesView> items(names_.begin(), names_.begin() + static_cast<ptrdiff_t>(count));
     std::vector<maps::FieldValue> fields;
+    fields.reserve(items.size());
     for (const BytesView item : items) fields.push_back({item, "v"});
     const Hlc hlc = Hlc::from_wall(now_ms_);
     switch (dice_.below(11)) {

@@ -209,7 +209,8 @@ TEST_CASE("scan prefetcher: a cold scan asks before each step, the loop reads ne
     for (size_t i = 0; i < rows; ++i)
       (is_meta ? batch.meta : batch.rows)
           .push_back(put(hashed_row_key(prng.next()), Bytes(value_bytes, 'v')));
-    REQUIRE(store->commit(std::move(batch)));
+    const bool is_committed = static_cast<bool>(store->commit(std::move(batch)));
+    REQUIRE(is_committed);
     REQUIRE(store->begin_checkpoint({}));
     wait_checkpoint(*store);
   }
