@@ -149,7 +149,7 @@ def seconds_until_all_write(port: int) -> float:
 
 def measure_entries(program: str, scale: float) -> Iterator[str]:
     writes = int(30e6 * scale)
-    with Cluster("eu,us", [3, 1], program=program) as cluster:
+    with Cluster("eu,us", 3, program=program) as cluster:
         def memory_megabytes() -> float:
             pid = cluster.processes()["eu-1"]["pid"]
             return field_of(f"/proc/{pid}/status", "RssAnon") / 1e3
