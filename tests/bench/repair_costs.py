@@ -155,11 +155,15 @@ def measure_entries(program: str, scale: float) -> Iterator[str]:
             return field_of(f"/proc/{pid}/status", "RssAnon") / 1e3
 
         load = ("--in-flight", "1000", "--requests")
-        write(cluster, HOT_KEYS, 10, *load, str(writes // 30))  # The buffers reach their size.
+        write(cluster, HOT_KEYS, 10, *load, str(writes // 15))  # The buffers reach their size.
         cluster.kill("us")
         before = memory_megabytes()
-        write(cluster, HOT_KEYS, 10, *load, str(writes))
-        index_megabytes, entries = memory_megabytes() - before, cluster.metrics("eu-1")["atoll_outbox_entries"]
+        entries = 0
+        for _ in range(3):  # The first round leaves somewhat fewer entries than it has requests.
+            if entries < writes:
+                write(cluster, HOT_KEYS, 10, *load, str(2 * (writes - entries) if entries else writes))
+                entries = int(cluster.metrics("eu-1")["atoll_outbox_entries"])
+        index_megabytes = memory_megabytes() - before
         undisturbed = seconds_until_all_write(cluster.port("eu-1"))
         os.kill(cluster.processes()["eu-2"]["pid"], signal.SIGKILL)
         failover = seconds_until_all_write(cluster.port("eu-1")) - undisturbed
