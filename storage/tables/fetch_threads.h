@@ -1,5 +1,5 @@
 #pragma once
-// What all threads have in common that read from the disk for another thread.
+// These helpers serve all threads that read from the disk for another thread.
 
 #include <cstddef>
 #include <cstdint>

@@ -63,7 +63,7 @@ class Scrub {
     std::set<NodeNumber> in_vain = {};  // holders whose latest answer had nothing that may be lacking here
   };
 
-  // What this process has yet to do for one partition.
+  // A duty records what this process has yet to do for one partition.
   struct Duty {
     Instant due{INT64_MIN};
     bool is_whole = false;  // The present check has begun at the first row, after the partition became due.
