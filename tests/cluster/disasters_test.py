@@ -57,8 +57,8 @@ class Disaster(Site):
 
     def recover(self, name: str) -> None:
         def serves() -> bool:
-            is_ready = b"ready:1" in self.call(name, "INFO", "replication")
-            if is_ready and all(self.call(name, "SET", "{%s}:new" % key, 1, "EX", HOUR) == "OK" for key in KEYS):
+            if self.is_ready(name) and all(self.call(name, "SET", "{%s}:new" % key, 1, "EX", HOUR) == "OK"
+                                           for key in KEYS):
                 return True
             self.follow_advice()
             return False

@@ -1,5 +1,6 @@
 """Nodes that are installed as the manual says, each with its own topology file, settings and options."""
 
+import functools
 import json
 import os
 import shutil
@@ -119,9 +120,16 @@ class Installation:
         with Client(self.port(name)) as client:
             return client.call(*words)
 
+    def is_ready(self, name):
+        """A node that has been down for five seconds closes its connections once, even during this call."""
+        try:
+            return b"ready:1" in self.call(name, "INFO", "replication")
+        except (EOFError, BrokenPipeError, ConnectionResetError):
+            return False
+
     def wait_until_ready(self, *names):
         for name in names:
-            wait_until(name + " is ready", lambda: b"ready:1" in self.call(name, "INFO", "replication"))
+            wait_until(name + " is ready", functools.partial(self.is_ready, name))
 
     def statuses(self, *options):
         report = self.atoll("status", "--json", *options, check=False).stdout.splitlines()[-1]
