@@ -33,8 +33,10 @@ Verdict check_durable(const Evidence& e) {
       if (safe != e.safe_until.end() && update.held_since.at(machine) >= safe->second) return false;
       return o.w < region::kSloppy || e.facts.synced(machine, update.partition).contains(update.dot);
     });
+    // A coordinator reports that moment with any W replicas, so it may miss a weak write on N - W others.
+    const int64_t covering = std::max<int64_t>(e.w, int64_t{e.n} - e.w + 1);
     const bool may_be_lost =
-        (e.exposed(update) && ((o.is_weak() && replicas < int64_t{e.w}) || safe == e.safe_until.end() ||
+        (e.exposed(update) && ((o.is_weak() && replicas < covering) || safe == e.safe_until.end() ||
                                o.returned >= safe->second)) ||
         (o.is_weak() && e.facts.has_lost(update, w));
     if (update.kind == UpdateKind::superseded && !update.conditional)
