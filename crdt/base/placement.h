@@ -2,8 +2,13 @@
 // Gives each key its partition, its place in the order of that partition's rows, and its group. A group is a
 // set of keys that can change in one update, and always lies in one partition. The placement is the same in
 // every region, and is fixed for the cluster's life.
+//
+// Only a transaction across groups makes *wide* updates, which have keys of several groups of one database
+// and partition (rule 108 of docs/internals/replication/commit.md).
 
+#include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <optional>
 
 #include "crdt/base/ids.h"
@@ -23,6 +28,13 @@ inline constexpr uint16_t kUsualWholeDatabases = 0xfffe;  // These are all datab
 struct KeyPlace {
   PartitionId partition{};
   uint64_t hash = 0;
+};
+
+// The keys that an update may have: those of the key's group, or all that may share a wide update with the
+// key.
+struct UpdateScope {
+  KeyView key;
+  bool is_wide = false;
 };
 
 struct Placement {
@@ -46,6 +58,16 @@ struct Placement {
     return !by_slots && has_record_shape(group) ? owner_of_record(group) : group;
   }
   bool are_in_one_group(KeyView a, KeyView b) const { return group_of(a) == group_of(b); }
+  bool contains(const UpdateScope& scope, KeyView key) const {
+    if (!scope.is_wide || !by_slots) return are_in_one_group(key, scope.key);
+    return key.database() == scope.key.database() && partition_of_key(key) == partition_of_key(scope.key);
+  }
+  // Returns whether an update with these keys is wide.
+  template <typename Keys, typename Projection = std::identity>
+  bool is_wide(KeyView first, const Keys& more, Projection key_of = {}) const {
+    const auto is_outside = [&](KeyView key) { return !are_in_one_group(key, first); };
+    return by_slots && std::ranges::any_of(more, is_outside, key_of);
+  }
 
   KeyPlace place(KeyView key) const {
     if (has_record_shape(key)) return place_record_shaped(key);

@@ -59,6 +59,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.commits_across_groups = [&daemon] {
     return daemon.engine->allows(region::Feature::commits_across_groups);
   };
+  out.has_wide_updates = [&daemon] { return daemon.engine->allows(region::Feature::wide_updates); };
   out.copies_keys = [&daemon] { return daemon.engine->allows(region::Feature::copies); };
   if (region.stretched)
     out.bundles_pops = [&daemon] { return daemon.engine->allows(region::Feature::bundled_pops); };

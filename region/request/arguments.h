@@ -146,9 +146,11 @@ using WantsContext = Flag<1 << 24, Op::transaction>;
 // Its last command is DISCARD. Only version 0.6 sends this flag.
 using IsDryRun = Flag<1 << 25, Op::transaction, Op::transaction_read>;
 // The request belongs to a commit across groups (request_commit.h). With TriesLock too, it fails with
-// Errc::busy rather than wait while another transaction has locked keys of its group.
+// Errc::busy rather than wait while another transaction has locked keys of its partition. With IsWide too, it
+// may use several groups of its key's database and partition.
 using HasCommitStep = Flag<1 << 17, Op::transaction, Op::transaction_read>;
 using TriesLock = Flag<1 << 19, Op::transaction, Op::transaction_read>;
+using IsWide = Flag<1 << 28, Op::transaction, Op::transaction_read>;
 // The request may use all keys of its key's group, and has two further arguments (request_transaction.h).
 using UsesGroup = ProgramFlag<2048>;
 // A script begins in this database minus 1. With 0, the script begins in the database of the request's key.

@@ -27,7 +27,7 @@ enum class CommitRole : uint8_t {
 
 struct CommitStep {
   CommitRole role = CommitRole::alone;
-  uint32_t extra_lease_ms = 0;  // A transaction on many groups needs longer to come back to each.
+  uint32_t extra_lease_ms = 0;  // A transaction with thousands of locks renews each of them less often.
   // A group that prepares names the deciding group by its key, and that group names all prepared groups.
   std::vector<Key> peers = {};
   void fields(auto& io) { io(role, extra_lease_ms, peers); }
@@ -49,8 +49,9 @@ enum class SettleAction : uint8_t {
   abort = 2,   // The lock ends, and the prepared update is dropped.
   unlock = 3,  // The lock ends. The transaction may lock the group again.
   forget = 4,  // The decision is removed.
+  renew = 5,   // The lease of the transaction's lock begins again, whatever its grant. This needs format 17.
 };
-using SettleActionArg = arg::Choice<SettleAction::forget, Op::settle>;
+using SettleActionArg = arg::Choice<SettleAction::renew, Op::settle>;
 
 inline void set_commit_step(Request& transaction, BytesView lock_name, const CommitStep& step) {
   transaction.args[1] = Bytes(lock_name) + encode_versioned(kCommitVersion, step);

@@ -23,11 +23,16 @@
 // encoded Response. Version 0.4 may add a second argument. The command then has no reply, and the transaction
 // fails with Errc::busy unless that argument is the SHA-1 digest of the encoded Response.
 //
+// With arg::IsWide, each command may use the group of its first key. A *group marker* chooses another group
+// for the next command, and has no reply. Its name and its first argument are empty, and its second argument
+// is a key of that group. If further keys follow, the command may use no others.
+//
 // Op::watch. args[0]: a watch token; args[1]: the name of a claim. See WatchAction.
 
 #include <optional>
 #include <vector>
 
+#include "crdt/base/placement.h"
 #include "crdt/base/transaction_records.h"
 #include "region/request/arguments.h"
 #include "region/request/request.h"
@@ -125,6 +130,10 @@ inline size_t group_args_from(const Request& request) {
 inline bool uses_group(const Request& request) {
   return arg::UsesGroup::of(request) && request.args.size() >= group_args_from(request) + kGroupArgs;
 }
+inline bool is_wide(const Request& request) {
+  return arg::IsWide::of(request) && arg::HasCommitStep::of(request) && uses_group(request);
+}
+inline UpdateScope scope_of(const Request& request) { return {request.key, is_wide(request)}; }
 // Lets the request use its whole group. `rights` comes from Access::key_rights(). Requires: the cluster is
 // placed by slots, and a transaction has its token and its name, which may be empty.
 void use_group(Request& request, Bytes rights);

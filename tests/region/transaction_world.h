@@ -26,7 +26,7 @@ class RedisClient {
       : world_(world), at_(node), name_("cli" + std::to_string(1000 + number)), number_(number) {
     node_.wall_us = [this] { return static_cast<uint64_t>(world_.now().ns / 1000); };
     node_.placement = world.topology().placement;
-    node_.takes_transactions = node_.commits_across_groups = [] { return true; };
+    node_.takes_transactions = node_.commits_across_groups = node_.has_wide_updates = [] { return true; };
     node_.note_split = [this](const char* command) { splits += command; };
   }
 

@@ -129,6 +129,9 @@ RedisClient::RedisClient(World& world) : port_(std::make_shared<Port>(world)) {
   port_->node.commits_across_groups = [&world, &machine = port_->machine] {
     return world.running(machine) && world.engine(machine).allows(region::Feature::commits_across_groups);
   };
+  port_->node.has_wide_updates = [&world, &machine = port_->machine] {
+    return world.running(machine) && world.engine(machine).allows(region::Feature::wide_updates);
+  };
   port_->node.wall_us = [&world] { return static_cast<uint64_t>(world.now().ns / 1'000); };
 }
 

@@ -20,6 +20,7 @@ class Backlog {
   using Stream = std::pair<PartitionId, RegionId>;
   static constexpr size_t kBytesMax = 8u << 20;  // of a node; a last delta may go beyond it
   static constexpr size_t kRefusedMax = 100, kSmallBytesMax = 16U << 10;
+  static constexpr uint64_t kAllGroups = 0;  // This is the group of a wide update.
 
   struct Delta {
     Dot dot;
@@ -41,7 +42,11 @@ class Backlog {
   }
   // Returns whether any of `dots` waits here, and is of the same group as `delta`, which waits too.
   bool has_of_same_group(const Stream& stream, const Delta& delta, const crdt::DotSet& dots) const {
-    return streams_.at(stream).of_group.at(delta.group).intersects(dots);
+    const Waiting& waiting = streams_.at(stream);
+    if (delta.group == kAllGroups) return waiting.dots.intersects(dots);
+    const auto wide = waiting.of_group.find(kAllGroups);
+    return waiting.of_group.at(delta.group).intersects(dots) ||
+           (wide != waiting.of_group.end() && wide->second.intersects(dots));
   }
 
   // True: it waits now, or has come before. False: there is no room.

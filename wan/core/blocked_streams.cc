@@ -17,8 +17,11 @@ bool Streams::park(const Key& key, Receiving& receiving, BytesView delta,
   const auto decoded = crdt::decode_outline(delta, 0);
   if (!decoded) return true;
   const Placement placement = port_.placement();
-  const uint64_t group =
-      siphash24(placement.seed, placement.stored_group_of(decoded->key).bytes()) + decoded->key.database();
+  const uint64_t group = placement.is_wide(decoded->key, decoded->more, &crdt::Section::key) &&
+                                 !canary("wide_arrival_has_one_group")
+                             ? Backlog::kAllGroups
+                             : siphash24(placement.seed, placement.stored_group_of(decoded->key).bytes()) +
+                                   decoded->key.database();
   if (backlog_.add(key, {decoded->dot(), Bytes(delta), crdt::only_removes(*decoded), group, held}))
     return true;
   if (!misses(key.first, receiving)) receiving.missing = decoded->dot();

@@ -37,11 +37,13 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
       ring_change_(term_, replicator_),
       answers_(node, work, partition, term_.quorum, term_.replies),
       session_waits_(term_),
-      watermarks_(std::make_shared<Watermarks>(term_,
-                                               [this](crdt::Hlc stamp) {
-                                                 answers_.note_raised(stamp);
-                                                 answers_.serve();
-                                               })),
+      watermarks_(std::make_shared<Watermarks>(
+          term_,
+          [this](crdt::Hlc stamp) {
+            answers_.note_raised(stamp);
+            answers_.serve();
+          },
+          [this](uint64_t time_ms) { return scheduler_.waits().locks().delays_expiry(time_ms); })),
       weak_(term_, answers_, weak_answers),
       committer_(term_, replicator_, answers_, weak_),
       reads_(term_, answers_, weak_, session_waits_, *watermarks_, [this] { log_entered(); }),

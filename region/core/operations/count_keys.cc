@@ -1,7 +1,9 @@
 #include "region/core/operations/count_keys.h"
 
 #include <algorithm>
+#include <array>
 #include <set>
+#include <vector>
 
 #include "crdt/base/canary.h"
 #include "region/core/replica/partial_expiry.h"
@@ -10,14 +12,21 @@ namespace atolldb::region {
 
 namespace {
 
-// A database with more keys in one partition counts its expired keys until they are removed.
-constexpr uint64_t kExactKeysMax = 10'000;
+// A database with more keys in one partition counts its expired keys until they are removed, unless their
+// removal waits for another region. Simulated nodes with short pages have a lower limit.
+constexpr uint64_t kExactKeysMax = 10'000, kExactKeysOfWalkedRow = 20;
 constexpr size_t kRowsOfCheck = 16;  // Checking one key costs as much as a walk over these rows.
 
 // With the usual limit of a page, all such partitions together have about 20,000 keys, or else 64 each.
 bool is_worth_listing(const NodeState& node, uint64_t keys) {
   return keys <=
          std::max(node.host.walked_max / 32, 10 * node.host.walked_max / node.topology.placement.partitions);
+}
+
+// A key that has expired, but cannot be removed yet, is postponed to one of two times.
+std::array<uint64_t, 2> times_of_postponed(uint64_t now_ms) {
+  const uint64_t next_ms = (now_ms / kPostponedExpiryMs + 1) * kPostponedExpiryMs;
+  return {next_ms, next_ms + kPostponedExpiryMs};
 }
 
 // Adds the prefixes of the database's keys that may have expired. Returns false if there are too many.
@@ -31,11 +40,8 @@ bool find_expiring(const NodeState& node, const Partition& partition, uint8_t da
   };
   const uint64_t now_ms = partition.data().time();
   node.held.deadlines.walk(partition.id, 0, now_ms + kRetryWithinMs, std::cref(add));
-  // A key that has expired, but cannot be removed yet, is postponed to one of these two times.
-  for (uint64_t periods = 1; periods <= 2 && is_bounded; ++periods) {
-    const uint64_t at_ms = (now_ms / kPostponedExpiryMs + periods) * kPostponedExpiryMs;
-    node.held.deadlines.walk(partition.id, at_ms, at_ms, std::cref(add));
-  }
+  for (const uint64_t at_ms : times_of_postponed(now_ms))
+    if (is_bounded) node.held.deadlines.walk(partition.id, at_ms, at_ms, std::cref(add));
   return is_bounded;
 }
 
@@ -47,6 +53,29 @@ bool is_counted_in_vain(const crdt::Replica& data, BytesView prefix, uint8_t dat
   const crdt::Sweep* sweep = data.sweeps().find(prefix);
   return data.type(*key) == crdt::Type::none &&
          crdt::has_value_row(data.rows(), prefix, {}, sweep != nullptr ? sweep->cursor : BytesView());
+}
+
+// Returns whether a sample of the overdue and postponed entries has a key, in any database, that still
+// counts.
+bool has_stalled_removals(const NodeState& node, const Partition& partition, size_t& rows) {
+  constexpr uint64_t kOverdueMs = 10'000;
+  constexpr size_t kSampledEntries = 16;
+  const uint64_t now_ms = partition.data().time();
+  bool is_stalled = false;
+  const auto sample = [&](uint64_t from_ms, uint64_t up_to_ms) {
+    std::vector<Bytes> prefixes;
+    node.held.deadlines.walk(partition.id, from_ms, up_to_ms, [&prefixes](Bytes&& prefix) {
+      prefixes.push_back(std::move(prefix));
+      return prefixes.size() < kSampledEntries;
+    });
+    rows += kRowsOfCheck * prefixes.size();
+    is_stalled = is_stalled || std::ranges::any_of(prefixes, [&partition](const Bytes& prefix) {
+                   return is_counted_in_vain(partition.data(), prefix, crdt::key_in(prefix).database());
+                 });
+  };
+  sample(0, now_ms - std::min(now_ms, kOverdueMs));
+  for (const uint64_t at_ms : times_of_postponed(now_ms)) sample(at_ms, at_ms);
+  return is_stalled;
 }
 
 }  // namespace
@@ -61,8 +90,12 @@ std::optional<PartitionKeys> count_keys(const NodeState& node, Partition& partit
   for (uint8_t one = 0; one < kDatabases; ++one) all += keys_of(one);
   if (is_worth_listing(node, all)) return std::nullopt;
   std::set<Bytes> doubtful;
-  if (out.keys <= kExactKeysMax && !canary("expired_key_counts") &&
-      !find_expiring(node, partition, database, doubtful, out.rows) && all <= kExactKeysMax)
+  const uint64_t exact_max = std::min(kExactKeysMax, kExactKeysOfWalkedRow * node.host.walked_max);
+  const bool is_exact =
+      out.keys <= exact_max &&
+      (canary("expired_key_counts") || find_expiring(node, partition, database, doubtful, out.rows));
+  if (!is_exact && (all <= exact_max || (node.has_other_regions() && !canary("stalled_removals_count") &&
+                                         has_stalled_removals(node, partition, out.rows))))
     return std::nullopt;
   for (const auto& [prefix, sweep] : data.sweeps().all())
     if (crdt::key_in(prefix).database() == database) doubtful.insert(prefix);

@@ -19,6 +19,8 @@ constexpr size_t kSendBytes = 1u << 20;  // limits one message of resent conditi
 struct Holding {
   Dot dot;
   const ConditionalWrites::Pending* write = nullptr;
+  KeyView group;
+  bool is_wide = false;
 };
 
 crdt::Delta delta_of(const ConditionalWrites::Pending& write) {
@@ -33,12 +35,15 @@ bool may_have_seen(const crdt::Delta& delta, const Dot& other) {
          std::ranges::any_of(delta.contexts, [&](const crdt::DotSet& seen) { return seen.contains(other); });
 }
 
-// Two writes of one group are rivals if neither has seen the other. With slots, the writes of one epoch are
-// exempt: they are on different keys, and both may be acknowledged (rule 47). Adds to `losers` each write
-// that has a rival which a higher epoch has allowed to take effect.
+// Two writes of one group are rivals if neither has seen the other. A wide write belongs to every group. With
+// slots, the writes of one epoch are exempt: they are on different keys, and both may be acknowledged (rule
+// 47). Adds to `losers` each write that has a rival which a higher epoch has allowed to take effect.
 void find_losers(std::vector<Holding>& of_group, bool by_slots, std::set<Dot>& losers) {
   const auto are_isolated = [by_slots](const Holding& a, const Holding& b) {
     return by_slots && a.write->epoch == b.write->epoch && !canary("rivals_within_epoch");
+  };
+  const auto share_group = [](const Holding& a, const Holding& b) {
+    return a.is_wide || b.is_wide || a.group == b.group;
   };
   std::ranges::sort(of_group, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
   if (of_group.front().write->judged == of_group.back().write->judged ||
@@ -49,8 +54,8 @@ void find_losers(std::vector<Holding>& of_group, bool by_slots, std::set<Dot>& l
   for (const Holding& one : of_group) deltas.push_back(delta_of(*one.write));
   for (size_t low = 0; low < of_group.size(); ++low)
     for (size_t high = 0; of_group[high].write->judged > of_group[low].write->judged; ++high) {
-      if (are_isolated(of_group[low], of_group[high]) || may_have_seen(deltas[high], of_group[low].dot) ||
-          may_have_seen(deltas[low], of_group[high].dot))
+      if (!share_group(of_group[low], of_group[high]) || are_isolated(of_group[low], of_group[high]) ||
+          may_have_seen(deltas[high], of_group[low].dot) || may_have_seen(deltas[low], of_group[high].dot))
         continue;
       losers.insert(of_group[low].dot);
       break;
@@ -64,16 +69,20 @@ void find_losers(std::vector<Holding>& of_group, bool by_slots, std::set<Dot>& l
 std::set<Dot> Verdicts::never_committed() const {
   std::set<Dot> out;
   const Placement& placement = node_.topology.placement;
-  std::map<KeyView, std::vector<Holding>> by_group;
+  std::vector<Holding> undecided;
   for (const auto& [dot, write] : partition_.conditional.pending()) {
     if (write.verdict == Verdict::superseded) continue;
     if (write.judged < partition_.epochs.entered() && !canary("takeover_gives_no_verdict"))
       out.insert(dot);
     else
-      by_group[canary("rivals_by_key") ? KeyView(write.key) : placement.stored_group_of(write.key)].push_back(
-          {dot, &write});
+      undecided.push_back(
+          {dot, &write, canary("rivals_by_key") ? KeyView(write.key) : placement.stored_group_of(write.key),
+           placement.is_wide(write.key, write.more_keys) && !canary("wide_write_has_one_group")});
   }
   if (!rivals_are_judged()) return out;
+  const bool has_wide = std::ranges::any_of(undecided, &Holding::is_wide);
+  std::map<KeyView, std::vector<Holding>> by_group;
+  for (const Holding& one : undecided) by_group[has_wide ? KeyView() : one.group].push_back(one);
   for (auto& [group, writes] : by_group) find_losers(writes, placement.by_slots, out);
   return out;
 }

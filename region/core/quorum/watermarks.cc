@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "region/core/state/cut_off.h"
 
@@ -49,6 +50,7 @@ void Watermarks::await_logs() {
   for (const auto& [dot, entered] : term_.partition.commits.uncommitted())
     making_->uncommitted.push_back(dot);
   making_->reserved.assign(term_.reserved_dots.begin(), term_.reserved_dots.end());
+  making_->awaits_drafts = delays_expiry_(making_->stamp.wall_ms()) && !canary("watermark_passes_draft");
   making_->bulk = !term_.partition.commits.bulk().empty();
   term_.work.out.run_when(term_.node.store.log_end(), [weak = weak_from_this(), stamp = making_->stamp] {
     const auto alive = weak.lock();
@@ -81,7 +83,14 @@ bool Watermarks::is_raised() const {
                                  [this](NodeNumber node) { return making_->logged.contains(node); });
 }
 
+// Later drafts see those keys as expired, so the wait for drafts ends. Their updates are then prepared or
+// logged.
 bool Watermarks::awaits_prepared(Making& made) const {
+  if (made.awaits_drafts && delays_expiry_(made.stamp.wall_ms())) return true;
+  if (std::exchange(made.awaits_drafts, false)) {
+    made.reserved.insert(made.reserved.end(), term_.reserved_dots.begin(), term_.reserved_dots.end());
+    for (const auto& [dot, entered] : term_.partition.commits.uncommitted()) made.reserved.push_back(dot);
+  }
   const auto is_open = [this](const Dot& dot) {
     return term_.reserved_dots.contains(dot) || term_.partition.commits.is_uncommitted(dot);
   };
@@ -95,8 +104,9 @@ void Watermarks::publish(crdt::Hlc stamp) {
   term_.work.effects.for_streams().marked.insert(term_.partition.id);
 }
 
-// A prepared update may extend a TTL, and its session may be on its way to another region, so the watermark
-// waits for it. Reads of other keys need only the logged timestamp, and the decision may be waiting for them.
+// A draft or a prepared update may extend a TTL, and its session may be on its way to another region, so the
+// watermark waits for it. Reads of other keys need only the logged timestamp, and the decision may be waiting
+// for them.
 void Watermarks::complete() {
   if ((!making_ && !held_) || term_.partition.highest() != term_.epoch) return;
   if (held_ && !awaits_prepared(*held_)) publish(held_->stamp);

@@ -15,8 +15,9 @@ namespace atolldb::region {
 
 class Watermarks : public std::enable_shared_from_this<Watermarks> {
  public:
-  // `made` is called with each new value of raised().
-  Watermarks(Term& term, std::function<void(crdt::Hlc)>&& made) : term_(term), made_(std::move(made)) {}
+  // `made` is called with each new value of raised(). `delays_expiry` is KeyLocks::delays_expiry().
+  Watermarks(Term& term, std::function<void(crdt::Hlc)>&& made, std::function<bool(uint64_t)>&& delays_expiry)
+      : term_(term), made_(std::move(made)), delays_expiry_(std::move(delays_expiry)) {}
 
   // Makes latest() rise to `at_least` or above. If `entered` is set, the watermark also covers all updates
   // that the partition has so far. Returns false if `at_least` is further ahead than clock skew allows.
@@ -29,7 +30,7 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
   void join_round(crdt::Hlc stamp);
   crdt::Hlc latest() const { return latest_; }
   // W logs have this timestamp. It exceeds latest() only if full disks keep earlier updates from committing,
-  // or while prepared updates wait for their decisions.
+  // or while transactions may still extend a TTL.
   crdt::Hlc raised() const { return std::max(raised_, latest_); }
   bool idle() const { return !making_ && wanted_ <= latest_; }
 
@@ -48,7 +49,8 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
     bool own = false;              // This node's synced log has the timestamp.
     std::set<NodeNumber> logged;   // the other replicas whose logs have the timestamp
     Instant asked;
-    std::vector<Dot> reserved;  // These are the dots of the updates that were prepared at the beginning.
+    std::vector<Dot> reserved;   // These are the dots of the updates that were prepared at the beginning.
+    bool awaits_drafts = false;  // A draft has seen a key alive that expires by the timestamp.
   };
 
   bool is_wanted() const { return !making_ && (held_ ? raised() : latest_) < wanted_; }
@@ -62,9 +64,10 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
 
   Term& term_;
   const std::function<void(crdt::Hlc)> made_;
+  const std::function<bool(uint64_t)> delays_expiry_;
   crdt::Hlc latest_, wanted_, raised_;
   std::unique_ptr<Making> making_;
-  std::unique_ptr<Making> held_;  // This watermark only waits for prepared updates.
+  std::unique_ptr<Making> held_;  // This watermark only waits for prepared updates and for drafts.
 };
 
 }  // namespace atolldb::region

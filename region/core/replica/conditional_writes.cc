@@ -80,7 +80,9 @@ void ConditionalWrites::count_keys(const Pending& write) const {
 void ConditionalWrites::count(const Pending& write) {
   pending_bytes_ += write.bytes();
   if (!of_key_.empty()) count_keys(write);
-  if (write.is_inherited()) ++inherited_[Key(placement_.stored_group_of(write.key))];
+  if (!write.is_inherited()) return;
+  ++inherited_[Key(placement_.stored_group_of(write.key))];
+  wide_inherited_ += placement_.is_wide(write.key, write.more_keys) ? 1 : 0;
 }
 
 void ConditionalWrites::uncount(const Pending& write) {
@@ -95,6 +97,7 @@ void ConditionalWrites::uncount(const Pending& write) {
   }
   if (!write.is_inherited()) return;
   take_one(inherited_, placement_.stored_group_of(write.key));
+  wide_inherited_ -= placement_.is_wide(write.key, write.more_keys) ? 1 : 0;
 }
 
 void ConditionalWrites::add(const Dot& dot, Pending&& pending) {

@@ -81,9 +81,10 @@ class ConditionalWrites {
   }
   bool waits_for(KeyView key) const { return buffered_->has(key) || (has_indexed() && has_key(key)); }
   // These two return whether an inherited write is pending, in any group or in the key's group (rule 47).
+  // A wide write counts in every group.
   bool has_inherited() const { return !inherited_.empty(); }
   bool has_inherited(KeyView key) const {
-    return has_inherited() && inherited_.contains(placement_.stored_group_of(key));
+    return has_inherited() && (wide_inherited_ > 0 || inherited_.contains(placement_.stored_group_of(key)));
   }
   // Returns the total size of the pending deltas and their receipts.
   size_t pending_bytes() const { return buffered_->bytes() + pending_bytes_; }
@@ -136,6 +137,7 @@ class ConditionalWrites {
   // The log positions at which writes were applied, in log order, except those that a checkpoint has saved.
   std::deque<std::pair<storage::LogPosition, Dot>> carried_out_at_;
   Counts inherited_;  // the number of inherited writes of each group
+  size_t wide_inherited_ = 0;
   Placement placement_;
 };
 

@@ -38,10 +38,11 @@ Result<crdt::Delta> Partition::decode(BytesView update) const {
   auto delta = crdt::decode_outline(update, node_.clears.merged_at_once_max);
   const auto is_outside = [&](KeyView key) {
     const Placement& placement = node_.topology.placement;
-    return placement.stored_group_of(key) != placement.stored_group_of(delta->key);
+    return placement.stored_group_of(key) != placement.stored_group_of(delta->key) &&
+           !placement.contains({delta->key, true}, key);
   };
   if (delta && !delta->more.empty() && delta->any_key(is_outside))
-    delta = Error{Errc::corrupt, "an update has keys of several groups, expected one group"};
+    delta = Error{Errc::corrupt, "an update has keys that no transaction can change together"};
   return delta;
 }
 

@@ -21,12 +21,16 @@ struct TransactionRecord {
   RegionId region{};       // Other regions store the record, too, but do not act on it.
   Key home;                // The transaction's requests to the group have this key.
   std::vector<Key> peers;  // See CommitStep::peers.
-  // A decision has no update. A prepared update locks these keys, or the whole group if there are none.
+  // A decision has no update. A prepared update locks these keys, or its whole scope if there are none.
   Bytes update = {};
   std::vector<Key> locked = {};
+  bool is_wide = false;
 
   bool is_decision() const { return update.empty(); }
-  void fields(auto& io) { io(region, home, peers, update, locked); }
+  void fields(auto& io) {
+    io(region, home, peers, update, locked);
+    io.behind(is_wide, is_wide);
+  }
 };
 
 struct StoredRecord {

@@ -27,7 +27,7 @@ bool prefetch_declared_keys(const NodeState& node, const Job& job) {
   const std::vector<DeclaredKey> keys = declared_keys_of(request);
   bool waits = false;
   for (size_t i = 0; i < keys.size() && i < kFetchedKeysMax; ++i)
-    if (node.topology.placement.are_in_one_group(keys[i].key, request.key))
+    if (node.topology.placement.contains(scope_of(request), keys[i].key))
       waits |= prefetch_rows(node, node.topology.placement.place_in(job.partition, keys[i].key));
   return waits;
 }

@@ -65,7 +65,7 @@ Status CommitRecords::add_record_to(std::optional<crdt::Delta>& update, KeyWaits
   const Key& home = last.request.key;
   const bool prepares = step.role == CommitRole::prepare;
   if (!term_.node.compatibility.allows(Feature::commits_across_groups))
-    return {Errc::busy, "this node does not know yet that the upgrade is complete; try again soon"};
+    return {Errc::busy, kUpgradeIsUnknown};
   if (step.role > CommitRole::decide || (prepares ? step.peers.size() != 1 : step.peers.empty()))
     return {Errc::invalid, "a prepared group names one deciding group, which names all prepared groups"};
   const Result<Key> key = record_key_of(home, name_of_transaction(last.request));
@@ -74,9 +74,10 @@ Status CommitRecords::add_record_to(std::optional<crdt::Delta>& update, KeyWaits
   if (prepares && !update) return ok();
   TransactionRecord record{term_.node.region, home, step.peers};
   Dot dot = term_.next_dot();
+  const KeyClaim& claim = waits_.claim_of(last);
   if (prepares) {
-    const auto& locked = waits_.claim_of(last).keys();
-    record.locked.assign(locked.begin(), locked.end());
+    record.locked.assign(claim.keys().begin(), claim.keys().end());
+    record.is_wide = claim.scope().is_wide;
     Result<Bytes> prepared = encode_prepared(*update, *key, record);
     if (!prepared) return prepared.error();
     record.update = std::move(*prepared);
@@ -84,7 +85,9 @@ Status CommitRecords::add_record_to(std::optional<crdt::Delta>& update, KeyWaits
     ++dot.counter;
   }
   if (!update) {
-    update = join_with_empty_sections({}, {home}, dot);
+    std::vector<KeyView> keys{home};
+    if (claim.outsider()) keys.emplace_back(*claim.outsider());
+    update = join_with_empty_sections({}, std::move(keys), dot);
     update->contexts = {term_.partition.data().clock()};
   }
   add_record(*update, *key, record, term_.next_stamp());
@@ -122,9 +125,10 @@ void CommitRecords::lock(OpenRecord& entry, std::shared_ptr<KeyClaim> claim, con
 void CommitRecords::load() {
   if (canary("election_forgets_prepared")) return;
   for (const auto& [dot, write] : term_.partition.conditional.pending()) {
+    const bool is_wide = term_.node.topology.placement.is_wide(write.key, write.more_keys);
     const auto inherit = [&, record_dot = dot](const Key& key) {
       if (!is_transaction_record(key) || chunk_number_in(key) != 0 || entries_.contains(key)) return;
-      auto claim = std::make_shared<KeyClaim>(waits_.locks().claims, key);
+      auto claim = std::make_shared<KeyClaim>(waits_.locks().claims, key, is_wide);
       claim->add_whole_group();
       lock(entries_[key], std::move(claim), record_dot);
     };
@@ -145,7 +149,7 @@ void CommitRecords::read_entry(KeyView key) {
   entry.settlement = std::make_shared<Settlement>(
       Settlement{Key(key), record.home, std::move(record.peers), record.is_decision()});
   if (record.is_decision()) return;
-  auto claim = std::make_shared<KeyClaim>(waits_.locks().claims, record.home);
+  auto claim = std::make_shared<KeyClaim>(waits_.locks().claims, record.home, record.is_wide);
   for (const Key& locked : record.locked) claim->add(locked);
   if (record.locked.empty()) claim->add_whole_group();
   lock(entry, std::move(claim), stored->dot);
@@ -227,7 +231,11 @@ void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant de
     term_.replies.send(to, done ? Response() : rejected(done.error()));
   };
   const std::optional<SettleAction> action = SettleActionArg::of(request);
-  if (!action) return reply({Errc::invalid, "a transaction is settled with an action from 0 to 4"});
+  if (!action) return reply({Errc::invalid, "a transaction is settled with an action from 0 to 5"});
+  if (action == renew) {
+    waits_.locks().renew_hold(request.key, BytesView(request.value).substr(0, kTransactionIdBytes));
+    return reply(ok());
+  }
   if (action == unlock || action == abort) waits_.locks().drop_hold(request.key, request.value);
   const Result<Key> key = record_key_of(request.key, request.value);
   if (action == unlock || !key) return reply(ok());

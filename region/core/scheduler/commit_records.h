@@ -22,6 +22,9 @@
 
 namespace atolldb::region {
 
+inline constexpr const char* kUpgradeIsUnknown =
+    "this node does not know yet that the upgrade is complete; try again soon";
+
 class CommitRecords {
  public:
   struct Undecided {

@@ -5,7 +5,8 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
-#include "crdt/replica/expiry.h"
+#include "crdt/replica/key_state.h"
+#include "crdt/rows/field_index.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/reads.h"
@@ -41,6 +42,17 @@ bool clears_any_list(const Request& write, crdt::Hlc stamp, crdt::Lead lead) {
   if (write.op == Op::expire && write.expiry.gives_deadline() && arg::TtlConditions::of(write) == 0)
     return expiry_time_of(write.expiry, stamp, lead) <= stamp.wall_ms();
   return write.op == Op::del;
+}
+
+// Returns when the key or one of its fields expires, after the replica's time.
+uint64_t next_expiry_of(const crdt::Replica& data, KeyView key) {
+  if (!data.dated() || !crdt::check_key(key)) return crdt::kNever;
+  const crdt::KeyState state(data, key, crdt::KeyState::to_describe);
+  if (state.type() == crdt::Type::none) return crdt::kNever;
+  if (state.type() != crdt::Type::map) return state.deadline();
+  const std::optional<uint64_t> of_fields =
+      crdt::FieldIndex(data.rows(), state.prefix()).next_after(data.time());
+  return std::min(state.deadline(), of_fields.value_or(data.time() + 1));
 }
 }  // namespace
 
@@ -185,10 +197,6 @@ void GroupDraft::note_write(const Request& write) {
     latest_->deleted_by = arg::OfRenamedKey::of(write) ? 0 : program_;
   if (!latest_->draft->has_writes()) return;
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) = true;
-  // The value of a SET does not depend on the life of the value that it replaces.
-  const bool may_extend = !removes(write) && (write.op != Op::set || canary("set_extends_life"));
-  if (latest_ != &first_ && may_extend && !std::exchange(latest_->may_be_extended, true))
-    extended_.push_back(latest_);
 }
 
 // Updates the sums over all keys after the key's draft has changed.
@@ -201,7 +209,6 @@ void GroupDraft::account(Used& used) {
   needing_several_ -= std::exchange(used.needs_several, draft.needs_several_updates()) ? 1 : 0;
   needing_several_ += used.needs_several ? 1 : 0;
   passed_ = std::max({passed_, draft.passed(), stored_.passed()});
-  first_field_expiry_ = std::min(first_field_expiry_, draft.first_field_expiry());
   used.has_changes = draft.has_changes();
   if (used.has_changes && &used != &first_ && !std::exchange(used.is_listed_as_changed, true))
     changed_.push_back(&used);
@@ -211,17 +218,14 @@ uint64_t GroupDraft::passed() const {
   return std::max(passed_, latest_->draft ? latest_->draft->passed() : 0);
 }
 
-uint64_t GroupDraft::first_expiry(bool only_extended) {
+uint64_t GroupDraft::first_expiry() {
   const auto note = [this](const Used* used) {
     set_time(used->time_ms);
-    const uint64_t until_ms =
-        stored_.dated() ? crdt::life_of(gate_->stored(), used->key).until_ms : crdt::kNever;
+    const uint64_t until_ms = next_expiry_of(stored_, used->key);
     expires_ms_ = std::min(expires_ms_.value_or(crdt::kNever), until_ms);
   };
   if (!expires_ms_) note(&first_);
-  if (!canary("further_key_never_expires"))
-    std::ranges::for_each(only_extended ? std::span(extended_) : std::span(in_order_).subspan(dated_), note);
-  extended_.clear();
+  if (!canary("further_key_never_expires")) std::ranges::for_each(std::span(in_order_).subspan(dated_), note);
   dated_ = in_order_.size();
   return expires_ms_.value_or(crdt::kNever);
 }

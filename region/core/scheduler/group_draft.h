@@ -114,11 +114,9 @@ class GroupDraft {
   KeyView latest_key() const { return latest_->key; }
   size_t further_keys() const { return further_.size(); }
   uint64_t passed() const;
-  uint64_t first_field_expiry() const { return first_field_expiry_; }
 
-  // Returns the earliest stored expiry time of the first key, and of the further keys that have been used.
-  // With `only_extended`, a further key counts only if a write may have extended its life.
-  uint64_t first_expiry(bool only_extended);
+  // Returns the first time at which a key expires that has been used so far, or a field of such a key.
+  uint64_t first_expiry();
   // Visits the keys whose watches must end, but no further key twice. Requires: no savepoint is open.
   template <typename Visit>
   void take_changed(const Visit& visit) {
@@ -144,7 +142,7 @@ class GroupDraft {
     // These four repeat what the draft has said after its latest request.
     size_t rows = 0, bytes = 0;
     bool needs_several = false, has_changes = false;
-    bool is_listed_as_changed = false, may_be_extended = false, has_update = false;
+    bool is_listed_as_changed = false, has_update = false;
   };
   struct Savepoint {
     std::vector<Used*> keys;  // These keys have opened the savepoint.
@@ -179,12 +177,12 @@ class GroupDraft {
   std::vector<Savepoint> savepoints_;
   // These lists hold further keys. `in_order_` has all of them, and the two counters say how far
   // first_expiry() and prepare_update() have come in that list.
-  std::vector<Used*> in_order_, extended_, changed_;
+  std::vector<Used*> in_order_, changed_;
   size_t dated_ = 0, prepared_ = 0;
   std::multimap<uint64_t, Used*> by_hash_;  // Listings need the keys in this order.
   std::vector<crdt::Delta> sections_;       // These updates of further keys still have provisional dots.
   size_t rows_ = 0, bytes_ = 0, needing_several_ = 0;
-  uint64_t passed_ = 0, first_field_expiry_ = crdt::kNever;
+  uint64_t passed_ = 0;
   uint64_t program_ = 1;
   std::optional<uint64_t> expires_ms_;
   bool has_writes_ = false, is_blocked_ = false, shares_rows_ = false, has_advanced_ = false;

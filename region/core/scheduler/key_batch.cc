@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/request/arguments.h"
@@ -59,6 +60,20 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
     has_overtaken_blocked_ = false;
   }
   return ran;
+}
+
+// The time of a draft stands still once it has its whole scope, so the draft may yet revive any key that
+// expires later. A lone draft without writes revives nothing, and sees no write that follows another read.
+void KeyBatch::delay_expiry(KeyWaits::Waiter& first) {
+  has_paused = true;
+  KeyClaim& claim = waits_.claim_of(first);
+  if (!claim.is_whole() || first.removal)
+    claim.expires_ms = batch.draft().first_expiry();
+  else if ((!reads_key(first.request.op) || arg::HasCommitStep::of(first.request)) && stored().dated() &&
+           !canary("unused_key_expires_in_draft"))
+    claim.expires_ms =
+        std::min(claim.expires_ms, std::max(term_.node.held.deadlines.first_of(term_.partition.id),
+                                            batch.draft().stamp().wall_ms() + 1));
 }
 
 bool KeyBatch::take(KeyView key) {

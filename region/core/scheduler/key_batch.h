@@ -20,10 +20,6 @@ inline bool runs_under_locks(const Request& transaction) {
 }
 
 struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrites {
-  // Once its keys have expired this often, a request takes its whole group, and makes reads wait, too. Nobody
-  // can then see that further keys expire.
-  static constexpr uint8_t kExpiriesMax = 2;
-
   // Between sites, a busy key gets only a few updates a second, so each may hold this many times more.
   static constexpr size_t kDistantWidth = 4;
 
@@ -43,29 +39,23 @@ struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrite
   bool add_part(const Request& part);
   // Counts the memory that a transaction keeps after its turn. Returns false if the batch has to be dropped.
   bool try_keep_memory(const Request& transaction);
-  // Records the first expiry time of the keys that have been used so far.
-  void note_expiry(const KeyWaits::Waiter& first) {
-    expires_ms = batch.draft().first_expiry(first.expiries >= kExpiriesMax);
-  }
-  // Other regions may remove an expired key, even if the draft is about to extend the key's TTL.
-  bool has_expired() const { return expires_ms && term_.next_stamp().wall_ms() >= *expires_ms; }
-  // The same holds for a field of a hash.
-  bool has_expired_field() const {
-    const uint64_t first_ms = batch.draft().first_field_expiry();
-    return first_ms != crdt::kNever && term_.next_stamp().wall_ms() >= first_ms;
-  }
+  // Makes the expiry of the keys that have been used so far wait for the batch, which pauses or stays open.
+  void delay_expiry(KeyWaits::Waiter& first);
   // Returns whether the batch belongs to the one transaction of this node whose large drafts may grow.
   bool is_growing() const {
     const std::shared_ptr<const KeyBatch> growing = term_.work.large_draft.lock();
     return growing && (growing.get() == this || (!name.empty() && growing->name == name));
   }
-  // A sync may have changed any key.
-  bool is_outdated() const { return syncs_ != term_.syncs || has_expired() || has_expired_field(); }
+  // A sync may have changed any key. A large removal begins again if its key has expired, since it can last
+  // long.
+  bool is_outdated(const KeyWaits::Waiter& first) const {
+    return syncs_ != term_.syncs ||
+           (first.removal && first.claim && term_.next_stamp().wall_ms() >= first.claim->expires_ms);
+  }
 
   Batch batch;
-  const Bytes name;  // This name identifies the transaction across its requests and keys.
-  // This is looked up only if the batch pauses or stays open.
-  std::optional<uint64_t> expires_ms;
+  const Bytes name;         // This name identifies the transaction across its requests and keys.
+  bool has_paused = false;  // The batch has paused or stayed open, so its timestamp is old.
   // Counts the earlier requests whose commands have run in this batch. If there are any, it cannot restart.
   uint32_t parts = 0;
   // The present request has a place in the line of long scripts once it has paused inside a script.

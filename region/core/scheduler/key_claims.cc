@@ -3,6 +3,7 @@
 namespace atolldb::region {
 
 void KeyClaim::add(KeyView key) {
+  if (is_wide_ && !outsider_ && !all_.placement_.are_in_one_group(key, home_)) outsider_.emplace(key);
   if (weight_ > kKeysMax) return;
   const auto [at, is_new] = keys_.emplace(key);
   if (!is_new) return;
@@ -32,6 +33,13 @@ void KeyClaim::set_state(State state) {
     all_.has_freed = true;
   if (state == State::unlisted) all_.unlist(*this);
   state_ = state;
+}
+
+bool KeyClaims::overlaps(const KeyClaim& claim, const UpdateScope& scope) const {
+  const auto is_in_group = [&](KeyView key) { return placement_.are_in_one_group(key, scope.key); };
+  if (!scope.is_wide && !claim.scope().is_wide) return is_in_group(claim.home());
+  return claim.home().database() == scope.key.database() &&
+         (scope.is_wide || claim.is_whole() || std::ranges::any_of(claim.keys(), is_in_group));
 }
 
 void KeyClaims::list(const KeyClaim& claim) {

@@ -5,7 +5,9 @@
 //
 // Invariants:
 // - KeyClaims lists exactly the claims whose state is not `unlisted`, and outlives all claims.
-// - A claim lies in one group. It names at most kKeysMax keys, or else covers the whole group.
+// - A claim lies in one group, unless it is wide (placement.h). It names at most kKeysMax keys, or else
+// covers
+//   its whole scope.
 
 #include <algorithm>
 #include <optional>
@@ -34,12 +36,17 @@ class KeyClaim {
   };
 
   // `home` is the key in whose queue the request waits.
-  KeyClaim(KeyClaims& all, KeyView home) : all_(all), home_(home) { add(home); }
+  KeyClaim(KeyClaims& all, KeyView home, bool is_wide = false) : all_(all), home_(home), is_wide_(is_wide) {
+    add(home);
+  }
   ~KeyClaim() { set_state(State::unlisted); }
   KeyClaim(const KeyClaim&) = delete;
   KeyClaim& operator=(const KeyClaim&) = delete;
 
   const Key& home() const { return home_; }
+  UpdateScope scope() const { return {home_, is_wide_}; }
+  // Returns a key of a wide claim that lies outside the group of home(), if the claim has had one.
+  const std::optional<Key>& outsider() const { return outsider_; }
   const std::set<Key, KeyLess>& keys() const { return keys_; }  // This is empty if is_whole().
   bool is_whole() const { return keys_.empty(); }
   bool has_several() const { return keys_.size() != 1; }
@@ -54,12 +61,17 @@ class KeyClaim {
   Bytes holder;
   Dot dot;
   bool blocks_reads = false;
+  // The draft of a running or held claim has seen a key alive that may expire at this time. That expiry waits
+  // for the draft, and so do the reads that could see it.
+  uint64_t expires_ms = UINT64_MAX;
   mutable bool has_met_arrival = false;  // An update from elsewhere has been offered for a prepared key.
   std::optional<Key> busy_key;  // This key was busy at the latest check, so the next check begins with it.
 
  private:
   KeyClaims& all_;
   const Key home_;
+  const bool is_wide_;
+  std::optional<Key> outsider_;
   std::set<Key, KeyLess> keys_;
   size_t weight_ = 0;
   State state_ = State::unlisted;
@@ -70,17 +82,17 @@ class KeyClaims {
   explicit KeyClaims(const Placement& placement) : placement_(placement) {}
 
   bool empty() const { return listed_.empty(); }
-  // These return whether `test` accepts a claim on the key, or on any key of the key's group.
+  // These return whether `test` accepts a claim on the key, or on any key of the scope.
   template <typename Test>
   bool any_on(KeyView key, const Test& test) const {
     if (empty()) return false;
     const auto at = by_key_.find(key);
     const auto accepts = [&](const KeyClaim* claim) { return test(*claim); };
-    return (at != by_key_.end() && std::ranges::any_of(at->second, accepts)) || any_of(whole_, key, test);
+    return (at != by_key_.end() && std::ranges::any_of(at->second, accepts)) || any_of(whole_, {key}, test);
   }
   template <typename Test>
-  bool any_in_group_of(KeyView key, const Test& test) const {
-    return any_of(listed_, key, test);
+  bool any_in(const UpdateScope& scope, const Test& test) const {
+    return any_of(listed_, scope, test);
   }
   template <typename Test>
   bool any(const Test& test) const {
@@ -103,11 +115,11 @@ class KeyClaims {
   using List = std::vector<const KeyClaim*>;
 
   template <typename Test>
-  bool any_of(const List& claims, KeyView key, const Test& test) const {
-    return std::ranges::any_of(claims, [&](const KeyClaim* claim) {
-      return placement_.are_in_one_group(claim->home(), key) && test(*claim);
-    });
+  bool any_of(const List& claims, const UpdateScope& scope, const Test& test) const {
+    return std::ranges::any_of(
+        claims, [&](const KeyClaim* claim) { return overlaps(*claim, scope) && test(*claim); });
   }
+  bool overlaps(const KeyClaim& claim, const UpdateScope& scope) const;
   void list(const KeyClaim& claim);
   void unlist(const KeyClaim& claim);
 

@@ -5,7 +5,6 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/rows/extent_ids.h"
-#include "crdt/rows/field_ttls.h"
 #include "crdt/types/plain_items.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
@@ -60,21 +59,6 @@ size_t compared_bytes(crdt::Replica& data, const Request& write) {
 bool only_sets_items(const Request& write) {
   return has_trait(write.op, op_table::kSetsItems) && !has_condition(write) &&
          write.expiry.kind == Expiry::Kind::none;
-}
-
-// Returns the first time after `now_ms` at which a stored value expires to whose field the delta adds a
-// timer.
-uint64_t first_replaced_expiry(const crdt::Replica& stored, const crdt::Delta& delta, uint64_t now_ms) {
-  const crdt::KeyRows key(stored, delta.key);
-  uint64_t first_ms = crdt::kNever;
-  for (const crdt::Part& part : delta.parts) {
-    if (std::ranges::none_of(part.live, &crdt::Live::is_field_timer)) continue;
-    const crdt::Row row = key.stored(part.name);
-    for (const crdt::Live& l : row.live)
-      if (const uint64_t until_ms = crdt::field_deadline(row, l); !l.is_field_timer && until_ms > now_ms)
-        first_ms = std::min(first_ms, until_ms);
-  }
-  return first_ms;
 }
 }  // namespace
 
@@ -278,9 +262,6 @@ void KeyDraft::enter_delta(const Request& write, crdt::Mutation& mutation) {
   crdt::Replica& shown = only ? *setting_.direct : data();
   give_deadline(shown, write, setting_.stamp, mutation);
   crdt::Delta& delta = mutation.update();
-  if (has_trait(write.op, op_table::kExpiresFields))
-    first_field_expiry_ =
-        std::min(first_field_expiry_, first_replaced_expiry(stored_, delta, setting_.stamp.wall_ms()));
   if (replaces_key(write, delta)) {
     string_bytes_ = item_bytes_ = 0;
     is_in_extents_ = false;

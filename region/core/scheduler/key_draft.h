@@ -104,8 +104,6 @@ class KeyDraft {
   size_t value_bytes() const;
   // Returns the latest expiry time whose passing has affected the result of a request, or 0.
   uint64_t passed() const;
-  // Returns when the first stored field expires whose TTL the draft has changed.
-  uint64_t first_field_expiry() const { return first_field_expiry_; }
 
   // The next three functions require that no savepoint is open. prepare_update() builds `rows_max` more rows
   // of the update ahead of take_update(), and returns true when all are built. No request may run after it.
@@ -161,7 +159,6 @@ class KeyDraft {
   size_t loaded_bytes_ = 0, short_reads_ = 0;
   // A request has found the string in extents, so the buffer is not tried again.
   bool is_in_extents_ = false;
-  uint64_t first_field_expiry_ = crdt::kNever;
   bool shares_rows_ = false;
   size_t row_bytes_ = 0;     // the size of all rows that the layers have read or written
   size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`

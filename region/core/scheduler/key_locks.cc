@@ -21,10 +21,10 @@ bool is_of_holder(const Request& request) {
 // A transaction that has locks does not wait for other locks. Its reads run, and its writes fail, so no two
 // transactions wait for each other. A lock between the parts of a split transaction admits only its owner.
 // The others wait, which cannot deadlock, because the owner's next part waits for no other key.
-bool is_admitted_by(const Request& request, const KeyClaim& hold) {
+bool is_admitted_by(const Request& request, const KeyClaim& hold, bool hides_keys) {
   if (continues_commit(request)) return true;
   return is_of_holder(request) &&
-         (!hold.blocks_reads || (is_transaction(request.op) && hold.holder == name_of_transaction(request)));
+         (!hides_keys || (is_transaction(request.op) && hold.holder == name_of_transaction(request)));
 }
 
 bool yields_to_arrivals(const KeyLocks::Asker& asker) {
@@ -68,6 +68,25 @@ bool KeyLocks::passes_tickets(const Asker& asker) const {
          step_of(request) == MoveStep::finish || members.is_holder(request);
 }
 
+// Returns a time at or after that by which the read would expire keys.
+uint64_t KeyLocks::time_of_read(const Request* read) const {
+  const bool may_raise_time = read != nullptr && !read->seen.empty();
+  return 1 + std::max({may_raise_time ? node_.session_time_ms_max() : node_.data_time_ms(),
+                       work_.hlc.highest().wall_ms(), partition_.stamp().wall_ms()});
+}
+
+bool KeyLocks::hides_keys(const KeyClaim& claim, const Request* read) const {
+  return claim.blocks_reads || (claim.expires_ms != crdt::kNever && claim.expires_ms <= time_of_read(read) &&
+                                !canary("read_passes_delayed_expiry"));
+}
+
+bool KeyLocks::delays_expiry(uint64_t time_ms) const {
+  return claims.any([time_ms](const KeyClaim& claim) {
+    return claim.expires_ms <= time_ms &&
+           (claim.state() == KeyClaim::State::running || claim.state() == KeyClaim::State::held);
+  });
+}
+
 bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const {
   if (&other == asker.claim) return false;
   const Request& request = asker.request;
@@ -80,11 +99,14 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
     case KeyClaim::State::running:
       if (canary("paused_draft_has_one_key") && key != other.home()) return false;
       // The draft has checked its watches already, so no other transaction may claim the watched keys now.
-      return !(is_simple_read || asker.is_short_read()) || request.op == Op::watch || other.blocks_reads;
-    case KeyClaim::State::held:
-      if (canary("open_draft_holds_nothing") && !other.blocks_reads) return false;
-      return !is_admitted_by(request, other) &&
-             (!is_plain_read(request) || asks_for_member(request) || other.blocks_reads);
+      return !(is_simple_read || asker.is_short_read()) || request.op == Op::watch ||
+             hides_keys(other, &request);
+    case KeyClaim::State::held: {
+      const bool hides = hides_keys(other, &request);
+      if (canary("open_draft_holds_nothing") && !hides) return false;
+      return !is_admitted_by(request, other, hides) &&
+             (!is_plain_read(request) || asks_for_member(request) || hides);
+    }
     case KeyClaim::State::pending:
       return !reads_key(request.op) && partition_.conditional.waits(other.dot) &&
              !canary("write_passes_pending_reader");
@@ -153,7 +175,8 @@ bool KeyLocks::blocks_listing(const Asker& asker) const {
     return false;
   const bool is_of_one_key = has_trait(request.op, op_table::kByCursorWithoutKey) && !request.key.empty();
   return (!is_of_one_key || canary("conflicts_await_other_keys")) &&
-         claims.has_prepared_before(asker.ticket) && !canary("scan_misses_prepared");
+         ((claims.has_prepared_before(asker.ticket) && !canary("scan_misses_prepared")) ||
+          (delays_expiry(time_of_read(&request)) && !canary("scan_passes_delayed_expiry")));
 }
 
 bool KeyLocks::blocks(const Asker& asker) const {
@@ -176,17 +199,21 @@ bool KeyLocks::is_unsettled(const Request& request, const Key& key) const {
           !partition_.commits.committed().covers(partition_.backlog.journalled_of(key)));
 }
 
-// All keys of an update lie in one group, so its first key decides.
 bool KeyLocks::blocks_group(const Asker& asker) const {
   const Key& home = asker.request.key;
-  const auto is_inside = [&](KeyView key) { return node_.topology.placement.are_in_one_group(key, home); };
-  const auto is_pending = [&](const auto& write) { return is_inside(write.second.key); };
+  const Placement& placement = node_.topology.placement;
+  const UpdateScope scope = scope_of(asker.request);
+  const auto is_inside = [&](KeyView key) { return placement.contains(scope, key); };
+  const auto is_pending = [&](const auto& write) {
+    return is_inside(write.second.key) || std::ranges::any_of(write.second.more_keys, is_inside);
+  };
   const auto may_be_lost = [&](const auto& update) {
-    return is_ours(update.first.actor) && is_inside(update.second.of_key->key());
+    const auto is_of_scope = [&](const auto& of_key) { return is_inside(of_key->key()); };
+    return is_ours(update.first.actor) && (is_of_scope(update.second.of_key) ||
+                                           std::ranges::any_of(update.second.of_more_keys, is_of_scope));
   };
   const auto is_awaited = [&](const auto& arrival) { return is_inside(arrival.first); };
-  return claims.any_in_group_of(home,
-                                [&](const KeyClaim& other) { return is_blocked_by(asker, other, home); }) ||
+  return claims.any_in(scope, [&](const KeyClaim& other) { return is_blocked_by(asker, other, home); }) ||
          std::ranges::any_of(partition_.conditional.pending(), is_pending) ||
          partition_.data().is_half_merged() ||
          (!reads_key(asker.request.op) &&
@@ -210,7 +237,7 @@ bool KeyLocks::blocks_weak_write(KeyView key) const {
 }
 
 bool KeyLocks::blocks_reads(KeyView key) const {
-  return claims.any_on(key, [](const KeyClaim& claim) { return claim.blocks_reads; });
+  return claims.any_on(key, [this](const KeyClaim& claim) { return hides_keys(claim, nullptr); });
 }
 
 // -- Holds
@@ -228,9 +255,16 @@ void KeyLocks::begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> 
 // is unlocked soon afterwards, so from then on no read may see the old state of a written group.
 void KeyLocks::grant_hold(const Request& transaction, Bytes lock_name, bool has_writes) {
   Hold& hold = holds_.at(transaction.key);
-  hold.until = hold.until + extra_lease_of(transaction);
+  hold.extra_lease = extra_lease_of(transaction);
+  hold.until = hold.until + hold.extra_lease;
   hold.claim->holder = std::move(lock_name);
   hold.claim->blocks_reads = has_writes && !canary("read_passes_written_lock");
+}
+
+void KeyLocks::renew_hold(const Key& key, BytesView name) {
+  const auto at = holds_.find(key);
+  if (at != holds_.end() && at->second.claim->holder.starts_with(name))
+    at->second.until = held_until() + at->second.extra_lease;
 }
 
 void KeyLocks::drop_hold(const Key& key, BytesView name) {
@@ -265,13 +299,10 @@ bool KeyLocks::holds_any_for(const Request& request) const {
 
 bool KeyLocks::is_any_held(const KeyClaim& claim) const {
   if (!holds_any()) return false;
-  if (claim.is_whole()) return is_held_in_group_of(claim.home());
+  if (claim.is_whole())
+    return claims.any_in(claim.scope(),
+                         [](const KeyClaim& other) { return other.state() == KeyClaim::State::held; });
   return std::ranges::any_of(claim.keys(), [this](const Key& key) { return is_held(key); });
-}
-
-bool KeyLocks::is_held_in_group_of(KeyView key) const {
-  return claims.any_in_group_of(key,
-                                [](const KeyClaim& other) { return other.state() == KeyClaim::State::held; });
 }
 
 bool KeyLocks::is_in_use(KeyView key) const {
@@ -284,7 +315,8 @@ bool KeyLocks::passes_hold(const Request& request) const {
   if (!is_of_holder(request)) return false;
   if (!is_held(request.key)) return claims.has(request.key, KeyClaim::State::waiting);
   return claims.any_on(request.key, [&](const KeyClaim& other) {
-    return other.state() == KeyClaim::State::held && is_admitted_by(request, other);
+    return other.state() == KeyClaim::State::held &&
+           is_admitted_by(request, other, hides_keys(other, &request));
   });
 }
 
@@ -332,8 +364,9 @@ bool KeyLocks::defers_arrival(const crdt::Delta& update) {
   }
   // A group's updates enter in order, so its reservations end together, in the first tick in which no update
   // waits. Otherwise scripts on several keys would take turns in stopping the stream after each update.
+  const UpdateScope scope{update.key, placement.is_wide(update.key, update.more, &crdt::Section::key)};
   for (auto& [key, reserved_until] : arrivals_)
-    if (placement.are_in_one_group(key, update.key)) reserved_until = until;
+    if (placement.contains(scope, key)) reserved_until = until;
   return is_taken;
 }
 
@@ -342,7 +375,7 @@ bool KeyLocks::concerns_arrival(KeyView key) const {
 }
 
 void KeyLocks::expire(Instant due, std::vector<Key>& released) {
-  // A large transaction has many thousands of holds, which are too many to visit in every tick.
+  // A transaction can have thousands of holds, which are too many to visit in every tick.
   if (due >= holds_last_until_) {
     holds_last_until_ = Instant{INT64_MAX};
     std::erase_if(holds_, [&](const auto& hold) {

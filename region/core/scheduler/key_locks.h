@@ -11,7 +11,8 @@
 // - the requests that are about to join the key's next batch (gatherings.h).
 //
 // A request waits only for smaller tickets, and for what ends without waiting for a ticket. There is
-// therefore no deadlock. Plain reads pass all drafts, because buffered writes can be ordered after the read.
+// therefore no deadlock. Plain reads pass drafts, because buffered writes can be ordered after the read. That
+// ends when a key of the draft expires, because the draft has seen the key alive.
 
 #include <deque>
 #include <map>
@@ -70,6 +71,7 @@ class KeyLocks {
     Instant until;
     std::shared_ptr<KeyClaim> claim;
     std::shared_ptr<KeyBatch> open;  // This is the batch that the holder has left open, or nullptr.
+    Duration extra_lease = {};
   };
 
   // Shows the keys as the earlier requests of a batch have left them.
@@ -87,7 +89,7 @@ class KeyLocks {
 
   // Returns whether the request's own key is kept for others.
   bool blocks(const Asker& asker) const;
-  // Returns whether a read of all keys has to wait for prepared updates.
+  // Returns whether a read of all keys has to wait for prepared updates, or for a delayed expiry.
   bool blocks_listing(const Asker& asker) const;
   // These return whether a draft must not use a further key yet, or all keys of its group. A draft that has
   // the whole group still checks is_unsettled() for each key.
@@ -101,6 +103,8 @@ class KeyLocks {
   bool is_in_transaction(KeyView key) const { return claims.has(key, KeyClaim::State::running); }
   bool blocks_weak_write(KeyView key) const;
   bool blocks_reads(KeyView key) const;
+  // Returns whether a draft has seen a key alive that expires by this time.
+  bool delays_expiry(uint64_t time_ms) const;
 
   // -- Woken clients
   // Returns whether the request has to leave the items of its keys to woken clients.
@@ -117,6 +121,8 @@ class KeyLocks {
                   std::shared_ptr<KeyBatch> open);
   // Turns the hold that has just begun into the lock of a commit across groups, under the name `lock_name`.
   void grant_hold(const Request& transaction, Bytes lock_name, bool has_writes);
+  // Extends the hold on the key, if the hold's name begins with `name`.
+  void renew_hold(const Key& key, BytesView name);
   // Ends the hold on the key and drops its draft, if the hold has this name.
   void drop_hold(const Key& key, BytesView name);
   // Returns whether this transaction has a lock on the key, or is running under one.
@@ -131,7 +137,6 @@ class KeyLocks {
   bool holds_any_for(const Request& request) const;
   bool is_held(KeyView key) const { return holds_any() && claims.has(key, KeyClaim::State::held); }
   bool is_any_held(const KeyClaim& claim) const;
-  bool is_held_in_group_of(KeyView key) const;
   // Returns whether a transaction has buffered or prepared writes that rely on the key's present rows.
   bool is_in_use(KeyView key) const;
   // Returns whether others may be waiting for a lock on the request's key, and the request does not.
@@ -157,6 +162,8 @@ class KeyLocks {
   Gatherings gatherings;
 
  private:
+  uint64_t time_of_read(const Request* read) const;
+  bool hides_keys(const KeyClaim& claim, const Request* read) const;
   bool is_kept(const Asker& asker, const Key& key) const;
   bool is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const;
   bool must_not_begin(const Asker& asker, const Key& key) const;

@@ -31,13 +31,8 @@ constexpr size_t kRowsOfFurtherKey = 4;  // The draft of a key needs as much mem
 constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
 // A larger reply ends its batch, because the update has to carry the replies of all its guarded writes.
 constexpr size_t kSharedReceiptBytesMax = 64U << 10;
-// A request fails after this many restarts because of expiry, since its whole group is waiting by then.
-constexpr uint8_t kExpiriesUntilFailure = 10;
 // An update of this size gets more time for its commit, as if its rows had at most kBytesLikeRow each.
 constexpr size_t kSlowCommitBytesMin = 20U << 20;
-
-constexpr const char* kKeysKeepExpiring =
-    "nothing was done: keys kept expiring while the request was changing them; change fewer keys at a time";
 
 bool has_several_keys(const KeyWaits::Waiter& waiter) { return waiter.claim && waiter.claim->has_several(); }
 bool has_whole_group(const KeyWaits::Waiter& waiter) { return waiter.claim && waiter.claim->is_whole(); }
@@ -130,7 +125,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   if (!term_.may_enter() || (!store.has_room() && !store.disk_full(storage::Room::plenty)))
     return waits_.pause(key);
   const std::shared_ptr<KeyBatch> paused = first->batch;
-  if (paused && has_several_keys(*first) && paused->is_outdated()) return start_again(key, *first);
+  if (paused && has_several_keys(*first) && paused->is_outdated(*first)) return start_again(key, *first);
   if (const Status begun = begin_or_resume(*first); !begun) return fail_first(key, begun.error());
   const std::shared_ptr<KeyBatch> open = first->batch;
   Batch& batch = open->batch;
@@ -153,11 +148,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     waits_.undo(*first);
     return waits_.pause(key);
   }
-  // A draft whose time stands still may just have met a key that has expired in an earlier pause.
-  if (open->expires_ms && has_whole_group(*first)) open->note_expiry(*first);
-  if (ran->progress == Batch::Progress::blocked || (has_whole_group(*first) && open->has_expired()) ||
-      open->has_expired_field())
-    return start_again(key, *first);
+  if (ran->progress == Batch::Progress::blocked) return start_again(key, *first);
   if (!term_.work.kept_replies.has_room_for(first->request, batch.reply_bytes()))
     return fail_first(key, {Errc::busy, kNoRoomToKeepReplies});
   if (is_transaction(first->request.op) && !may_leave_queue &&
@@ -182,7 +173,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return waits_.end_turn(key);
   }
   // No request joins a batch that has paused, because the batch's timestamp is too old for later requests.
-  if (!open->expires_ms && !arg::HasCommitStep::of(finished.front().waiter.request))
+  if (!open->has_paused && !arg::HasCommitStep::of(finished.front().waiter.request))
     add_followers(key, *open, finished, steps_left);
   submit(key, batch, finished);
 }
@@ -197,13 +188,6 @@ void KeyScheduler::start_again(const Key& key, KeyWaits::Waiter& first) {
   if (has_flag(first.request, TransactionFlag::continues))
     return fail_first(key,
                       {Errc::busy, first.batch->parts > 0 ? kDraftWasLost : why_hold_is_lost(first.request)});
-  if (first.batch->has_expired() && !is_uncommitted(first.request)) ++first.expiries;
-  if (first.expiries == kExpiriesUntilFailure && !canary("expiry_restarts_for_ever"))
-    return fail_first(key, {Errc::timeout, kKeysKeepExpiring});
-  if (first.expiries == KeyBatch::kExpiriesMax) {
-    waits_.claim_of(first).add_whole_group();
-    first.claim->blocks_reads = true;
-  }
   waits_.undo(first);
   waits_.end_turn(key);
 }
@@ -301,6 +285,9 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
     if (const Request& request = one.waiter.request; (is_guarded(request) || arg::HasChecks::of(request)) &&
                                                      (batch.draft().further_keys() > 0 || request.key != key))
       guarded.emplace_back(request.key);
+  // An election has to recognize a wide update, even if the update has only read the other groups (rule 47).
+  if (first.claim && first.claim->outsider() && !canary("read_group_has_no_section"))
+    guarded.insert(guarded.end(), {key, *first.claim->outsider()});
   const uint64_t passed = batch.draft().passed();
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot(), std::move(guarded));
   term_.partition.data().note_passed(passed);
@@ -345,7 +332,7 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
     setting.first_dot.counter += kProvisionalAhead;
   if (has_trait(request.op, op_table::kBatched | op_table::kSetsItems) && !first.removal)
     setting.direct = &term_.partition.data();
-  const bool is_current = first.batch && !first.batch->is_outdated();
+  const bool is_current = first.batch && !first.batch->is_outdated(first);
   if (KeyBatch* open = first.batch.get()) {
     if (is_current && !(first.removal && first.removal->is_between_updates)) {
       // Nothing is written while a draft has its whole group, so the draft's time can stand still.
@@ -458,7 +445,7 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
 
 void KeyScheduler::pause(const Key& key, KeyWaits::Waiter& first) {
   KeyBatch& open = *first.batch;
-  open.note_expiry(first);
+  open.delay_expiry(first);
   waits_.claim_of(first).set_state(KeyClaim::State::running);
   term_.work.large_updates.note(term_.now(), open.batch.draft().rows_changed());
   waits_.pause(key);
@@ -560,7 +547,8 @@ crdt::Hlc KeyScheduler::last_change_seen_by(const KeyWaits::Waiter& waiter) cons
 void KeyScheduler::keep_read_keys(std::span<const Finished> all, const Dot& update) {
   std::unique_ptr<KeyClaim> read;
   const auto add = [&](const Key& key) {
-    if (!read) read = std::make_unique<KeyClaim>(waits_.locks().claims, key);
+    if (!read)
+      read = std::make_unique<KeyClaim>(waits_.locks().claims, key, is_wide(all.front().waiter.request));
     read->add(key);
   };
   const auto add_if_unwritten = [&](const Key& key) {

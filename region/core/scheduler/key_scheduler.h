@@ -10,7 +10,7 @@
 //   the requests of a transaction, to the transaction's lock on its keys (its hold).
 // - A draft never waits for a key. At a busy key, its request is undone, and waits for all keys that it has
 // met.
-// - A draft is dropped if a sync has been merged, or if one of its keys has expired, since the draft began.
+// - A draft is dropped if a sync has been merged since the draft began. The expiry of its keys waits for it.
 // - Scripts, paused transactions and large reads run only in the time slices (turns) that ScriptTurns gives
 //   them. Other batches run as soon as their key is free.
 

@@ -31,6 +31,8 @@ Status KeyScheduler::check_holds(KeyWaits::Waiter& first) {
   const Request& request = first.request;
   const KeyLocks& locks = waits_.locks();
   const bool continues = has_flag(request, TransactionFlag::continues), is_holder = locks.is_holder(request);
+  if (is_wide(request) && !term_.node.compatibility.allows(Feature::wide_updates))
+    return {Errc::busy, kUpgradeIsUnknown};
   if (continues && !is_holder && canary("lost_draft_commits")) return ok();
   if (is_holder) waits_.end_hold(first);
   const bool is_held_by_other = first.claim ? locks.is_any_held(*first.claim) : locks.is_held(request.key);
@@ -38,6 +40,7 @@ Status KeyScheduler::check_holds(KeyWaits::Waiter& first) {
     return {Errc::busy, why_hold_is_lost(request)};
   const bool drops_parts = !continues && first.batch && first.batch->parts > 0;
   if (!continues) first.batch = nullptr;
+  if (!continues && first.claim) first.claim->expires_ms = crdt::kNever;
   // A duplicate of the transaction's first request must not replace the draft that later requests built up.
   if (drops_parts && stays_open(request) && !request.value.empty()) return {Errc::busy, kDraftWasLost};
   // A delayed request of an earlier attempt may have dropped the buffered writes, or added to them.
@@ -62,7 +65,7 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
   if (!open->add_part(request)) return waits_.refuse(part.waiter, {Errc::busy, kOpenDraftsTooLarge});
   if (takes_only_removals() && !draft.only_removes())
     return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
-  open->note_expiry(part.waiter);
+  open->delay_expiry(part.waiter);
   waits_.begin_hold(part.waiter, stays_open(request) ? open : nullptr);
   if (has_commit_step) grant_lock(part, *open);
   // A transaction that may still wait for other locks must not keep their holders' drafts from growing.

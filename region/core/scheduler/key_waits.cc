@@ -263,13 +263,15 @@ bool KeyWaits::waits_for_inherited(const Request& request) const {
   if (has_trait(request.op, op_table::kListsKeys | op_table::kReadsPartition))
     return !canary("scan_misses_inherited");
   return !reads_key(request.op) && node_.topology.placement.by_slots &&
-         partition_.conditional.has_inherited(request.key) && !canary("write_passes_inherited");
+         (is_wide(request) || partition_.conditional.has_inherited(request.key)) &&
+         !canary("write_passes_inherited");
 }
 
 // -- Requests on several keys
 
 KeyClaim& KeyWaits::claim_of(Waiter& waiter) {
-  if (!waiter.claim) waiter.claim = std::make_shared<KeyClaim>(locks_.claims, waiter.request.key);
+  if (!waiter.claim)
+    waiter.claim = std::make_shared<KeyClaim>(locks_.claims, waiter.request.key, is_wide(waiter.request));
   return *waiter.claim;
 }
 
@@ -277,9 +279,10 @@ KeyClaim& KeyWaits::claim_of(Waiter& waiter) {
 void KeyWaits::claim_declared(Waiter& waiter) {
   const Request& request = waiter.request;
   if (!uses_group(request) || std::exchange(waiter.has_declared, true)) return;
+  const UpdateScope scope = scope_of(request);
   for (const auto& [key, token] : declared_keys_of(request))
     if (key != request.key && !(key.empty() && runs_script(request.op)) && key.size() <= kKeyBytesMax &&
-        node_.topology.placement.are_in_one_group(key, request.key))
+        node_.topology.placement.contains(scope, key))
       claim_of(waiter).add(key);
 }
 
@@ -292,6 +295,7 @@ void KeyWaits::take_places(Waiter& first) {
 
 void KeyWaits::undo(Waiter& waiter) {
   waiter.batch = nullptr;
+  if (waiter.claim) waiter.claim->expires_ms = crdt::kNever;
   take_places(waiter);
   // WakeUps then wakes further clients. One of them may take the item of a client that has waited longer, so
   // a single request does not justify that.
@@ -317,7 +321,7 @@ bool KeyWaits::is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const 
   if (!claim.is_whole()) return busy != claim.keys().end();
   const auto is_older = [&](const auto& queue) {
     return queue.second.front().ticket < asker.ticket &&
-           node_.topology.placement.are_in_one_group(queue.first, claim.home());
+           node_.topology.placement.contains(claim.scope(), queue.first);
   };
   return locks_.blocks_group(asker) ||
          (!locks_.passes_tickets(asker) && std::ranges::any_of(waiting_, is_older));

@@ -62,9 +62,8 @@ class KeyWaits {
     uint64_t ticket = 0;
     // These are the keys that the request has declared or met so far, or nullptr for Request::key alone.
     std::shared_ptr<KeyClaim> claim = nullptr;
-    bool has_declared = false;  // The declared keys have been added to `claim`.
-    bool pauses = false;        // See KeyLocks::Asker.
-    uint8_t expiries = 0;       // The request has started again so often because one of its keys had expired.
+    bool has_declared = false;                  // The declared keys have been added to `claim`.
+    bool pauses = false;                        // See KeyLocks::Asker.
     std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
     // The request's timeout does not allow for a script that pauses, nor for a large draft.
     bool is_long_running = false;

@@ -41,18 +41,18 @@ void KeyWaits::shorten_deadlines() {
         waiter.deadline = shortened(waiter.deadline, node_.now.monotonic);
 }
 
-// Whatever such a request waits for may itself be waiting for a lock, but only for a lock in the same group.
+// Whatever such a request waits for may itself be waiting for a lock, but only for a lock in this partition.
 void KeyWaits::refuse_tries_behind_holds() {
   const auto tries = [](const Waiter& waiter) { return arg::TriesLock::of(waiter.request); };
   std::erase_if(tried_, [&](const Key& key) {
     const auto at = waiting_.find(key);
     if (at == waiting_.end() || std::ranges::none_of(at->second, tries)) return true;
-    if (!locks_.holds_any() || !locks_.is_held_in_group_of(key)) return false;
+    if (!locks_.holds_any()) return false;
     const Waiter* const running = in_turn_.contains(key) ? &at->second.front() : nullptr;
     const auto refused = std::erase_if(at->second, [&](const Waiter& waiter) {
       if (!tries(waiter) || waiter.batch || &waiter == running) return false;
       forget(waiter);
-      refuse(waiter, {Errc::busy, "another transaction has locked keys of this group"});
+      refuse(waiter, {Errc::busy, "another transaction has locked keys of this partition"});
       return true;
     });
     if (refused > 0) released_.push_back(key);
@@ -91,6 +91,13 @@ void KeyWaits::return_queues(bool (*is_selected)(const Waiter& first)) {
 }
 
 void KeyWaits::expire(Errc code, const char* why, Instant due) {
+  // A transaction no longer renews a lock once it has sent the lock's last request, which may have to wait
+  // here.
+  if (locks_.holds_any())
+    for (const auto& [key, queue] : waiting_)
+      if (const Request& first = queue.front().request;
+          continues_commit(first) && due < queue.front().deadline)
+        locks_.renew_hold(key, name_of_transaction(first));
   locks_.expire(due, released_);
   const Instant usual_deadline = node_.now.monotonic + Duration::millis(kDeadlineDefaultMs);
   const Duration merge_pause = work_.large_updates.pause(node_.now.monotonic);

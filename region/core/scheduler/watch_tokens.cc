@@ -76,7 +76,7 @@ bool watch_holds(const Term& term, const Request& request, KeyView key, BytesVie
 bool watches_hold(const Term& term, const Request& transaction) {
   const auto holds = [&](const DeclaredKey& one) {
     return one.watch_token.empty() || (canary("watch_covers_one_key") && one.key != transaction.key) ||
-           (term.node.topology.placement.are_in_one_group(one.key, transaction.key) &&
+           (term.node.topology.placement.contains(scope_of(transaction), one.key) &&
             watch_holds(term, transaction, one.key, one.watch_token));
   };
   return holds({transaction.key, watch_token_of(transaction)}) &&

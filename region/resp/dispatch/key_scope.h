@@ -20,11 +20,16 @@ class KeyScope {
  public:
   // `program` is the script or transaction. Both arguments outlive this object.
   KeyScope(const Placement& placement, const region::Request& program)
-      : placement_(placement), program_(program), rights_(region::key_rights_of(program)) {}
+      : KeyScope(placement, program, program.key, region::key_rights_of(program)) {}
+  // Makes the scope of a command in a wide transaction, which uses the group of `home`.
+  KeyScope(const Placement& placement, const region::Request& program, KeyView home, BytesView rights)
+      : placement_(placement), program_(program), home_(home), rights_(rights) {}
+
+  KeyView home() const { return home_; }
 
   bool has_group() const { return placement_.by_slots && region::uses_group(program_); }
   bool contains(KeyView key) const {
-    return key == program_.key || (has_group() && placement_.are_in_one_group(key, program_.key));
+    return key == home_ || (has_group() && placement_.are_in_one_group(key, home_));
   }
   bool contains_database(uint8_t database) const {
     return has_group() && placement_.is_whole(database) && database == program_.key.database();
@@ -41,6 +46,7 @@ class KeyScope {
 
   const Placement& placement_;
   const region::Request& program_;
+  const KeyView home_;
   const region::KeyRights rights_;
 };
 

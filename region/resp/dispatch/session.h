@@ -142,6 +142,8 @@ struct Node {
   std::function<bool()> keeps_drafts_open = [] { return true; };
   // Returns whether all nodes can prepare updates, so that a transaction on several groups is atomic.
   std::function<bool()> commits_across_groups = [] { return false; };
+  // Returns whether all nodes know arg::IsWide and SettleAction::renew.
+  std::function<bool()> has_wide_updates = [] { return false; };
   // If this is set, the owner of the connections has to resume those that it names (shared_commits.h).
   std::shared_ptr<SharedCommits> shared_commits;
   // Returns false while some node may be too old for RENAME, COPY and SORT.

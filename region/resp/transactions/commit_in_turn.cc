@@ -64,7 +64,7 @@ bool renames_in_circle(const TransactionPlan& plan, const Step& step) {
 }
 
 // A coordinator of version 0.5 commits its group despite a refusal. A script's own errors look like refusals.
-std::optional<Error> refusal_among(const TransactionPlan& plan, const LockedGroups::Group& group) {
+std::optional<Error> refusal_among(const TransactionPlan& plan, const LockedGroups::Participant& group) {
   const auto is_script = [&](const Piece& one) {
     return plan.commands()[one.command].command->has(Command::kScript);
   };
@@ -88,7 +88,7 @@ Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step&
   bool has_written = false;
   const std::vector<size_t> order = order_of_commits(plan, step);
   for (const size_t index : order) {
-    LockedGroups::Group& group = locked.groups[index];
+    LockedGroups::Participant& group = locked.participants[index];
     Request request = locked.last_request(group);
     Response response = co_await c.ask(std::move(request));
     if (response.outcome == region::Outcome::done) {
@@ -100,9 +100,9 @@ Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step&
     }
     // A transaction without an effect can be repeated as a whole.
     if (!has_written && response.outcome == region::Outcome::rejected)
-      for (LockedGroups::Group& read : locked.groups) read.response.reset();
+      for (LockedGroups::Participant& read : locked.participants) read.response.reset();
     locked.failure = std::move(response);
-    locked.failed_group = &group;
+    locked.failed_participant = &group;
     co_return;
   }
 }

@@ -25,7 +25,7 @@ constexpr const char* kChangedDuringFlush =
     "a watched key has changed while the transaction was flushing; its commands on keys have had no effect";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
-// A failover, a sync or the expiry of a key costs a commit across groups one of these attempts.
+// A failover or a sync costs a commit across groups one of these attempts.
 constexpr int kCommitAttemptsMax = 8;
 // The requests of a commit across groups are small, and each further batch of them would wait for a commit.
 constexpr size_t kCommitRequestsAtOnce = 2'048;
@@ -38,10 +38,10 @@ bool may_change_something(const Command& command) {
 }
 
 bool may_pass_next_time(const LockedGroups& locked) {
-  const auto has_ended = [](const LockedGroups::Group& group) { return group.response.has_value(); };
+  const auto has_ended = [](const LockedGroups::Participant& group) { return group.response.has_value(); };
   return locked.failure && locked.failure->outcome == region::Outcome::rejected &&
          locked.failure->code == Errc::busy && !locked.has_failed_watch &&
-         std::ranges::none_of(locked.groups, has_ended);
+         std::ranges::none_of(locked.participants, has_ended);
 }
 
 }  // namespace
@@ -320,7 +320,7 @@ Routine Execution::run_group(Conversation& c) {
   request.passes_holds = group.continues;
   open_to_group(request, plan_, group, rights_);
   add_scripts(request, plan_, group.pieces, node_, grant_);
-  if (running_.checks_watches) plan_.add_watches(request);
+  if (running_.checks_watches) plan_.add_watches(request, group.key);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request)))
     co_return fail_group(replies, Failure(ErrorCode::busy, kNoRoomForCommands));
@@ -388,8 +388,9 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
   const LockedGroups::Context context{plan_, node_, grant_, rights_, c.reply.protocol(), woken_for_};
   c.asked_at_once = kCommitRequestsAtOnce;
   c.renewals = [&locked] { return locked->renewals(); };
+  bool keeps_groups_apart = false;
   for (int attempt = 1;; ++attempt) {
-    locked.emplace(context, running_, c.random);
+    locked.emplace(context, running_, c.random, keeps_groups_apart);
     for (Routine running = locked->run(c, attempt == 1 && counts_commands); running.proceed();)
       co_await std::suspend_always();
     if (!locked->has_failed() && may_commit != nullptr && !may_commit(*locked))
@@ -400,7 +401,10 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
            commit.proceed();)
         co_await std::suspend_always();
     for (Routine release = locked->release(c); release.proceed();) co_await std::suspend_always();
-    if (!may_pass_next_time(*locked) || !retries_commit_ || attempt == kCommitAttemptsMax) break;
+    if (may_commit == nullptr && locked->has_joined_too_much())
+      keeps_groups_apart = true;
+    else if (!may_pass_next_time(*locked) || !retries_commit_ || attempt >= kCommitAttemptsMax)
+      break;
   }
   c.renewals = nullptr;
 }
@@ -419,7 +423,7 @@ void Execution::end_groups(LockedGroups& locked) {
   if (locked.has_failed_watch) locked.failure = region::rejected(Errc::busy, kChangedDuringFlush);
   std::optional<Failure> error;
   const auto is_on_siblings = [](const QueuedCommand& queued) { return is_atolls_own(*queued.command); };
-  if (locked.failure && locked.failure->code == Errc::refused && locked.failed_group == nullptr &&
+  if (locked.failure && locked.failure->code == Errc::refused && locked.failed_participant == nullptr &&
       std::ranges::any_of(plan_.commands(), is_on_siblings)) {
     if (const std::vector<Step> steps = steps_for_siblings(plan_, running_); !steps.empty()) {
       steps_.insert(steps_.begin(), steps.begin(), steps.end());
@@ -431,14 +435,15 @@ void Execution::end_groups(LockedGroups& locked) {
   }
   for (auto& [command, reply] : locked.combined_replies) replies_.set_combined(command, std::move(reply));
   if (error) stop(*error);
-  for (LockedGroups::Group& group : locked.groups) {
+  for (LockedGroups::Participant& group : locked.participants) {
     if (group.commands->pieces.empty()) continue;
     GroupReplies replies({group.commands->key, false}, *group.commands, plan_, *node_.statistics, replies_,
                          messages_);
     if (group.response) {
       take_replies(std::move(replies), *std::move(group.response));
     } else {
-      const bool is_skipped = !error || (locked.failed_group != nullptr && locked.failed_group != &group);
+      const bool is_skipped =
+          !error || (locked.failed_participant != nullptr && locked.failed_participant != &group);
       fail_group(replies, is_skipped ? error_of_skipped() : *error);
     }
   }

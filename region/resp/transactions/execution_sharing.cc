@@ -36,7 +36,7 @@ bool lacks_answer(const Member* member) {
 
 bool has_small_replies(const LockedGroups& locked) {
   size_t bytes = 0;
-  for (const LockedGroups::Group& group : locked.groups) bytes += group.lock.reply_bytes;
+  for (const LockedGroups::Participant& group : locked.participants) bytes += group.lock.reply_bytes;
   for (const auto& [command, reply] : locked.combined_replies) bytes += reply.size();
   return bytes <= SharedCommits::kReplyBytesMax;
 }

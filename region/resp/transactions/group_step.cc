@@ -27,6 +27,24 @@ size_t members_popped(const Command& command, const std::vector<BytesView>& word
       std::clamp<int64_t>(parse_number(words[2]).value_or(0), 0, region::kElementsMax));
 }
 
+// Returns the distinct keys of the group that the commands name or the transaction watches.
+std::vector<KeyView> keys_to_declare(const TransactionPlan& plan, const GroupCommands& group) {
+  const std::span<const KeyView> watched = plan.watched_in_group_of(group.key);
+  std::vector<KeyView> keys(watched.begin(), watched.end());
+  for (const Piece& piece : group.pieces) {
+    const QueuedCommand& queued = plan.commands()[piece.command];
+    if (piece.combined_keys == 0 && (piece.key_word != 0 || has_one_key(*queued.command))) {
+      keys.emplace_back(queued.words[std::max(1U, piece.key_word)], group.key.database());
+      continue;
+    }
+    for (const KeyView key : plan.keys_of(piece.command))
+      if (plan.placement().are_in_one_group(key, group.key)) keys.push_back(key);
+  }
+  std::ranges::sort(keys, KeyLess());
+  keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+  return keys;
+}
+
 }  // namespace
 
 void add_piece(GroupCall& call, const QueuedCommand& queued, const Piece& piece) {
@@ -50,23 +68,33 @@ void open_to_group(region::Request& request, const TransactionPlan& plan, const 
       group.confined_to.empty() ? rights : region::KeyRights(rights).confined_to(group.confined_to);
   if (has_flag(request, region::TransactionFlag::continues))
     return region::use_group(request, std::move(allowed));
-  const std::span<const KeyView> watched = plan.watched_in_group_of(group.key);
-  std::set<KeyView, KeyLess> keys(watched.begin(), watched.end());
-  for (const Piece& piece : group.pieces) {
-    const QueuedCommand& queued = plan.commands()[piece.command];
-    if (piece.combined_keys == 0 && (piece.key_word != 0 || has_one_key(*queued.command))) {
-      keys.emplace(queued.words[std::max(1U, piece.key_word)], group.key.database());
-      continue;
-    }
-    for (const KeyView key : plan.keys_of(piece.command))
-      if (plan.placement().are_in_one_group(key, group.key)) keys.insert(key);
-  }
+  const std::vector<KeyView> keys = keys_to_declare(plan, group);
   // Only a request on one key can read from a snapshot.
   if (plan.is_lone() && keys.size() == 1 && region::reads_key(request.op) &&
       !region::arg::HasCommitStep::of(request) && !plan.commands().front().command->has(Command::kIsolated))
     return;
   region::use_group(request, std::move(allowed));
   for (const KeyView key : keys) region::declare_key(request, key);
+}
+
+// Each group declares a key, because the coordinator learns from the declared keys that the update is wide.
+void open_to_groups(region::Request& request, const TransactionPlan& plan,
+                    std::span<const GroupCommands* const> groups, const Bytes& rights) {
+  region::arg::IsWide::set(request, true);
+  region::use_group(request, rights);
+  if (has_flag(request, region::TransactionFlag::continues)) return;
+  for (const GroupCommands* group : groups) {
+    const std::vector<KeyView> keys = keys_to_declare(plan, *group);
+    if (keys.empty()) region::declare_key(request, group->key);
+    for (const KeyView key : keys) region::declare_key(request, key);
+  }
+}
+
+void add_group_marker(GroupCall& call, const Command& command, const GroupCommands& group) {
+  if (!command.has(Command::kScript | Command::kComputesKeys)) return;
+  std::vector<BytesView> words{{}, {}, group.key.bytes()};
+  for (const KeyView key : group.confined_to) words.push_back(key.bytes());
+  call.add(words, 0);
 }
 
 region::Request lookup_of_texts(const TransactionPlan& plan, const GroupCommands& group, const Node& node) {

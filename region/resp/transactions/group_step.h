@@ -19,6 +19,11 @@ GroupCall call_of_group(const TransactionPlan& plan, const GroupCommands& group,
 // request continues a draft, it waits for all keys that the commands name or the transaction watches.
 void open_to_group(region::Request& request, const TransactionPlan& plan, const GroupCommands& group,
                    const Bytes& rights);
+// Does the same for several groups of one database and partition.
+void open_to_groups(region::Request& request, const TransactionPlan& plan,
+                    std::span<const GroupCommands* const> groups, const Bytes& rights);
+// Adds a group marker (request_transaction.h) for the next command, unless the command's first key will do.
+void add_group_marker(GroupCall& call, const Command& command, const GroupCommands& group);
 
 // Caches the sources of the scripts among one key's commands, as EVAL does. Returns a request that looks up
 // the script digests which this node does not know. The request need not be sent if it has no arguments.

@@ -9,7 +9,6 @@
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_script.h"
-#include "region/resp/dispatch/key_scope.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/protocol/script_digest.h"
 
@@ -83,19 +82,49 @@ Result<const region::Request*> KeyCommands::next(const region::Request& transact
                                  transaction.key.bytes())};
 }
 
+BytesView KeyCommands::rights_of_command(const region::Request& transaction) const {
+  return confined_rights_.empty() ? region::key_rights_of(transaction) : BytesView(confined_rights_);
+}
+
+KeyScope KeyCommands::scope_of_command(const region::Request& transaction) const {
+  if (!region::is_wide(transaction)) return {node_.placement, transaction};
+  return {node_.placement, transaction, {home_, transaction.key.database()}, rights_of_command(transaction)};
+}
+
+// Lets the next command of a wide transaction use the key's group, unless a marker has chosen its group.
+Status KeyCommands::choose_group(const region::Request& transaction, BytesView key) {
+  if (!region::is_wide(transaction) || std::exchange(has_marker_, false)) return ok();
+  if (!node_.placement.contains(region::scope_of(transaction), {key, transaction.key.database()}))
+    return malformed_transaction("a key of another partition");
+  home_ = key;
+  confined_rights_.clear();
+  return ok();
+}
+
+Status KeyCommands::take_marker(const region::Request& transaction, const std::vector<BytesView>& words) {
+  has_marker_ = false;
+  if (Status chosen = choose_group(transaction, words[2]); !chosen) return chosen;
+  has_marker_ = true;
+  std::vector<KeyView> keys;
+  for (const BytesView key : std::span(words).subspan(3)) keys.emplace_back(key, transaction.key.database());
+  if (!keys.empty())
+    confined_rights_ = region::KeyRights(region::key_rights_of(transaction)).confined_to(keys);
+  return ok();
+}
+
 // Checks a command's request. A script gets the transaction's key, group and rights, whatever its own request
 // says.
 Status KeyCommands::adopt(const region::Request& transaction, region::Request& request) const {
-  const KeyScope scope(node_.placement, transaction);
+  const KeyScope scope = scope_of_command(transaction);
   if (request.op == Op::script_alone) {
     request.op = region::arg::ReadOnly::of(request) ? Op::script_read : Op::script;
-    request.key = transaction.key;
+    request.key = Key(scope.home());
   }
   if (region::runs_script(request.op) && scope.has_group()) {
     const bool has_keys = region::uses_group(request);
-    region::use_group(request, Bytes(region::key_rights_of(transaction)));
+    region::use_group(request, Bytes(rights_of_command(transaction)));
     if (!has_keys) region::declare_key(request, request.key);
-    if (!scope.contains(request.key)) request.key = transaction.key;
+    if (!scope.contains(request.key)) request.key = Key(scope.home());
     region::name_sender(request, region::named_sender_of(transaction));
   } else if (region::uses_group(request)) {
     request.args.erase(request.args.begin(), request.args.begin() + region::kGroupArgs);
@@ -114,6 +143,8 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   answered_ = 0;
   command_ = nullptr;
   check_ = {};
+  if (words.size() > 2 && words[0].empty() && words[1].empty() && region::is_wide(transaction))
+    return take_marker(transaction, words);
   if (words.front().empty()) return begin_encoded(transaction, words);
   const Command* command = find_command(words.front());
   // A dry run is marked with DISCARD. No client can queue a command with kAtOnce.
@@ -123,8 +154,12 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   if (command == nullptr || !takes(command->arity, words.size()) || subcommand_fault(*command, words) ||
       unfit_key(*command, words, transaction.key.database(), &node_))
     return malformed_transaction("an unknown or malformed command");
-  const KeyScope scope(node_.placement, transaction);
   std::vector<BytesView> keys = keys_of(*command, words);
+  if (Status chosen =
+          choose_group(transaction, keys.empty() ? BytesView(transaction.key.bytes()) : keys.front());
+      !chosen)
+    return chosen;
+  const KeyScope scope = scope_of_command(transaction);
   session_.database = transaction.key.database();
   if (!is_within(scope, *command, keys, session_.database))
     return malformed_transaction("a command on other keys");
@@ -164,7 +199,8 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
   region::Request& request = requests->front();
   const bool is_on_value =
       region::is_known(request.op) && region::info_of(request.op).site == region::OpSite::value;
-  const KeyScope scope(node_.placement, transaction);
+  if (Status chosen = choose_group(transaction, request.key.bytes()); !chosen) return chosen;
+  const KeyScope scope = scope_of_command(transaction);
   if (!(is_on_value || (region::runs_script(request.op) && scope.has_group())) ||
       !scope.contains(request.key))
     return malformed_transaction("a request that is not on the key's value");
@@ -239,7 +275,7 @@ void KeyCommands::answer(region::Response&& response) {
   if (command_ != nullptr) check_.note(*command_, response);
   has_written_ |= response.outcome == region::Outcome::done && !region::runs_script(op) &&
                   region::info_of(op).effect == region::OpEffect::write;
-  if (op == Op::keys) KeyScope(node_.placement, *transaction_).hide(response);
+  if (op == Op::keys) scope_of_command(*transaction_).hide(response);
   const uint32_t number = asked_[answered_++].number;
   if (command_ == nullptr) return end_encoded(std::move(response));
   Output output;

@@ -12,6 +12,7 @@
 
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command_run.h"
+#include "region/resp/dispatch/key_scope.h"
 #include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/protocol/parser.h"
 
@@ -56,6 +57,10 @@ class KeyCommands final : public region::TransactionCommands {
   bool is_independent() const override;
 
  private:
+  BytesView rights_of_command(const region::Request& transaction) const;
+  KeyScope scope_of_command(const region::Request& transaction) const;
+  Status choose_group(const region::Request& transaction, BytesView key);
+  Status take_marker(const region::Request& transaction, const std::vector<BytesView>& words);
   Status adopt(const region::Request& transaction, region::Request& request) const;
   Status begin_command(const region::Request& transaction);
   Status begin_encoded(const region::Request& transaction, const std::vector<BytesView>& words);
@@ -72,6 +77,9 @@ class KeyCommands final : public region::TransactionCommands {
   CommandParser parser_{ParserLimits{.bulk_bytes_max = ParserLimits().command_bytes_max}};
   size_t read_ = 0;  // the bytes of the transaction's commands that have been parsed
   std::array<region::KnownScripts::Source, 4> sources_;  // The calls of a bundle share these sources.
+  // The running command of a wide transaction uses this key's group, and these rights unless they are empty.
+  Bytes home_, confined_rights_;
+  bool has_marker_ = false;  // A group marker has chosen both for the next command.
   bool knows_texts_ = false;
   bool is_uncommitted_ = false;
   const region::Request* transaction_ = nullptr;  // This is the argument of the latest next().

@@ -17,11 +17,12 @@ namespace {
 
 using region::TransactionFlag;
 
-// The locks of a large transaction last longer, because renewing them costs as much as taking them.
-constexpr size_t kLeaseMsOfGroup = 2, kLongLeaseGroupsMax = 60'000;
-// A node admits only so many requests at once. At this rate, a pass over all groups takes half of the lease.
-constexpr size_t kRenewalsOfTickMax = 2'048;
-// Beyond this many bytes, the replies of further groups stay at their coordinators until they are due.
+// A transaction renews this many locks in each tick of a second, and the leases of further locks allow for
+// that. With the default number of partitions, that happens only if each group is a participant.
+constexpr size_t kRenewalsOfTickMax = 1'024, kLeaseMsOfFurtherLock = 2, kExtraLeaseMsMax = 120'000;
+// A transaction that takes its locks in another order than other transactions may be in a deadlock by then.
+constexpr Duration kUnorderedWaitMax = Duration::seconds(5);
+// Beyond this many bytes, the replies of further participants stay at their coordinators until they are due.
 constexpr size_t kCollectedReplyBytesMax = 24U << 20;
 constexpr size_t kTriedLocksMin = 64;
 
@@ -31,8 +32,14 @@ bool is_rejected_as_busy(const Response& response) {
   return response.outcome == region::Outcome::rejected && response.code == Errc::busy;
 }
 
-uint32_t extra_lease_ms_of(const Step& step) {
-  return static_cast<uint32_t>(std::min(step.groups.size(), kLongLeaseGroupsMax) * kLeaseMsOfGroup);
+uint32_t extra_lease_ms_for(size_t locks) {
+  const size_t further = locks - std::min(locks, kRenewalsOfTickMax);
+  return static_cast<uint32_t>(std::min(further * kLeaseMsOfFurtherLock, kExtraLeaseMsMax));
+}
+
+bool has_wide_updates(const LockedGroups::Context& context) {
+  return context.plan.placement().by_slots && context.node.commits_across_groups() &&
+         context.node.has_wide_updates();
 }
 
 // The inquiry about a lost request waits for the locks on its key. That may be the transaction's own lock, or
@@ -73,16 +80,24 @@ Bytes new_transaction_id(Prng& random) { return random_place(random).substr(0, k
 
 }  // namespace
 
-LockedGroups::LockedGroups(const Context& context, const Step& step, Prng& random)
+LockedGroups::LockedGroups(const Context& context, const Step& step, Prng& random, bool keeps_groups_apart)
     : context_(context),
       step_(step),
       has_two_phases_(context.node.commits_across_groups()),
+      joins_groups_(has_wide_updates(context) && !keeps_groups_apart),
+      members_(context.plan, step, joins_groups_, context.woken_for),
       id_(new_transaction_id(random)),
-      extra_lease_ms_(has_two_phases_ ? extra_lease_ms_of(step) : 0),
-      protocol_(context.protocol),
-      renewed_(context.node.statistics->now()) {
-  groups.reserve(step.groups.size());
-  for (const GroupCommands& commands : step.groups) groups.push_back({&commands});
+      extra_lease_ms_(has_two_phases_ ? extra_lease_ms_for(members_.all().size()) : 0),
+      protocol_(context.protocol) {
+  participants.reserve(members_.all().size());
+  for (const Participants::Members& members : members_.all()) participants.push_back({members});
+}
+
+bool LockedGroups::has_joined_too_much() const {
+  const auto has_ended = [](const Participant& one) { return one.response.has_value(); };
+  return failure && failure->outcome == region::Outcome::rejected &&
+         general_code(failure->code) == Errc::too_large && participants.size() < step_.groups.size() &&
+         std::ranges::none_of(participants, has_ended);
 }
 
 Routine LockedGroups::run(Conversation& c, bool counts_commands) {
@@ -105,76 +120,85 @@ Routine LockedGroups::run(Conversation& c, bool counts_commands) {
 
 // Runs the unsent commands whose indexes are below `end`.
 Routine LockedGroups::run_before(Conversation& c, uint32_t end) {
-  std::vector<Group*> unfinished;
+  std::vector<Participant*> unfinished;
   std::vector<Request> rest;
-  for (Group& group : groups) {
-    const std::span<const Piece> unsent = std::span(group.commands->pieces).subspan(group.sent);
+  for (Participant& participant : participants) {
+    const std::span<const Piece> unsent = std::span(participant.commands->pieces).subspan(participant.sent);
     const auto next = std::ranges::find_if_not(unsent, is_combined);
     if (next == unsent.end() || next->command >= end) continue;
-    unfinished.push_back(&group);
-    rest.push_back(next_part(group, end));
+    unfinished.push_back(&participant);
+    rest.push_back(next_part(participant, end));
   }
   std::vector<Response> responses = co_await c.ask_all(std::move(rest));
   for (size_t i = 0; i < responses.size(); ++i) accept_part(*unfinished[i], responses[i]);
 }
 
 // The first round tries all locks at once. At a conflict, the transaction gives up its locks on the later
-// groups, and waits for the busy group in that group's queue. Each wait wins a lock, so nobody starves. Older
-// coordinators cannot try a lock, so there the transaction waits for one group after the other.
+// participants, and waits in the queue of the busy participant. Each wait wins a lock, so nobody starves.
+// Older coordinators cannot try a lock, so there the transaction waits for one group after the other.
 //
-// The first round stops at a group that was busy a moment ago. A lock on a later group would most likely have
+// The first round stops at a participant that was busy a moment ago. A later lock would most likely have
 // to be given up, and would delay the transaction whose turn it is.
 Routine LockedGroups::lock_all(Conversation& c) {
   std::vector<Request> requests;  // The requests that give up locks come first.
   const uint32_t first_hello = first_change_of_protocol(context_.plan, step_);
   size_t awaited = first_recently_busy();
-  for (size_t next = 0, tried = std::min(awaited, kGroupsOfRoundMax);
-       next < groups.size() && !has_failed();) {
-    const bool waits = next == awaited || !has_two_phases_ || next + 1 == groups.size();
-    const size_t unlocks = requests.size(), end = std::min(groups.size(), next + (waits ? 1 : tried));
-    if (next == awaited && first_awaited == nullptr) first_awaited = &groups[next];
+  for (size_t next = 0, tried = awaited; next < participants.size() && !has_failed();) {
+    const bool waits = next == awaited || !has_two_phases_ || next + 1 == participants.size();
+    const size_t unlocks = requests.size(), end = std::min(participants.size(), next + (waits ? 1 : tried));
+    if (next == awaited && first_awaited == nullptr) first_awaited = &participants[next];
     Hold memory(*context_.node.room);
-    for (Group& group : std::span(groups).subspan(next, end - next)) {
-      const auto combined = std::ranges::find_if(group.commands->pieces, is_combined);
-      const uint32_t before =
-          combined == group.commands->pieces.end() ? first_hello : std::min(first_hello, combined->command);
-      region::arg::TriesLock::set(requests.emplace_back(next_part(group, before)), !waits);
+    for (Participant& participant : std::span(participants).subspan(next, end - next)) {
+      const auto combined = std::ranges::find_if(participant.commands->pieces, is_combined);
+      const uint32_t before = combined == participant.commands->pieces.end()
+                                  ? first_hello
+                                  : std::min(first_hello, combined->command);
+      region::arg::TriesLock::set(requests.emplace_back(next_part(participant, before)), !waits);
+      participant.is_tried = !waits;
+      if (!waits) renew_until_overdue(renews_until_, requests.back(), context_.node, extra_lease_ms_);
       if (memory.grow(region::bytes_of(requests.back()))) continue;
       requests.resize(unlocks);
       fail(region::rejected(Errc::busy, kNoRoomForCommands));
       break;
     }
+    if (waits) waits_since_ = context_.node.statistics->now();
     std::vector<Response> responses = co_await c.ask_all(std::exchange(requests, {}));
+    waits_since_.reset();
+    renews_until_.reset();
+    for (Participant& participant : std::span(participants).subspan(next, end - next))
+      participant.is_tried = false;
     size_t busy = end;
     for (size_t i = unlocks; i < responses.size(); ++i)
       if (const size_t at = next + i - unlocks; !waits && is_rejected_as_busy(responses[i]))
         busy = std::min(busy, at);
       else
-        accept_part(groups[at], responses[i]);
+        accept_part(participants[at], responses[i]);
     for (size_t at = busy; at < end && !has_failed(); ++at) {
-      if (groups[at].is_locked)
-        requests.push_back(request_to_unlock(groups[at], region::SettleAction::unlock));
-      groups[at] = {groups[at].commands};
+      if (participants[at].is_locked)
+        requests.push_back(request_to_unlock(participants[at], region::SettleAction::unlock));
+      participants[at] = {members_.all()[at]};
     }
     // A round tries at most twice as many locks as the previous round has kept, which bounds the wasted work.
-    tried = std::clamp(waits ? tried : 2 * (busy - next), kTriedLocksMin, kGroupsOfRoundMax);
-    if (busy < end) note_busy(groups[awaited = busy]);
+    tried = std::max(waits ? tried : 2 * (busy - next), kTriedLocksMin);
+    if (busy < end) note_busy(participants[awaited = busy]);
     next = busy;
   }
 }
 
 size_t LockedGroups::first_recently_busy() const {
   const SharedCommits* const commits = context_.node.shared_commits.get();
-  const auto was_busy = [&](const Group& group) {
-    return commits != nullptr && commits->busy_groups.contains(context_.plan.group_of(group.commands->key),
-                                                               context_.node.statistics->now());
+  const auto was_busy = [&](const Participant& participant) {
+    return commits != nullptr &&
+           commits->busy_groups.contains(context_.plan.group_of(participant.commands->key),
+                                         context_.node.statistics->now());
   };
-  return static_cast<size_t>(std::ranges::find_if(groups, was_busy) - groups.begin());
+  return static_cast<size_t>(std::ranges::find_if(participants, was_busy) - participants.begin());
 }
 
-void LockedGroups::note_busy(const Group& group) const {
+void LockedGroups::note_busy(const Participant& participant) const {
   if (SharedCommits* commits = context_.node.shared_commits.get())
-    commits->busy_groups.add(context_.plan.group_of(group.commands->key), context_.node.statistics->now());
+    commits->busy_groups.add(context_.plan.group_of(participant.commands->key),
+                             context_.node.statistics->now());
 }
 
 // -- Commands that combine keys
@@ -188,7 +212,7 @@ struct LockedGroups::Combining {
 // One request to a draft, and the commands' own requests that it carries. A read of a key that no command
 // names has no group, and is sent as it is.
 struct LockedGroups::Carrier {
-  Group* group;
+  Participant* participant;
   std::vector<Conversation::Asked> asked = {};
   std::vector<Combining*> askers = {};
 };
@@ -209,9 +233,9 @@ Routine LockedGroups::run_combining(Conversation& c, std::span<const uint32_t> i
   }
   for (std::vector<Carrier> round = next_round(commands); !round.empty(); round = next_round(commands)) {
     std::vector<Request> requests;
-    for (auto& [group, asked, askers] : round) {
-      requests.push_back(group != nullptr ? next_part(*group, indexes.front(), asked)
-                                          : asked.front().request);
+    for (auto& [participant, asked, askers] : round) {
+      requests.push_back(participant != nullptr ? next_part(*participant, indexes.front(), asked)
+                                                : asked.front().request);
       Bytes().swap(asked.front().request.value);
     }
     // The responses have to pass the limits of both conversations.
@@ -229,12 +253,13 @@ std::vector<LockedGroups::Carrier> LockedGroups::next_round(std::span<Combining>
   std::vector<Carrier> round;
   for (Combining& command : commands)
     for (Conversation::Asked& one : command.run.next_requests()) {
-      Group* const group = find_group(one.request);
-      ensure(group != nullptr || region::is_read(one.request.op),
+      const std::optional<size_t> index = members_.index_of(one.request.key);
+      Participant* const participant = index ? &participants[*index] : nullptr;
+      ensure(participant != nullptr || region::is_read(one.request.op),
              "a combining command writes only its groups");
       const auto shared =
-          commands.size() > 1 ? std::ranges::find(round, group, &Carrier::group) : round.end();
-      Carrier& carrier = shared != round.end() ? *shared : round.emplace_back(Carrier{group});
+          commands.size() > 1 ? std::ranges::find(round, participant, &Carrier::participant) : round.end();
+      Carrier& carrier = shared != round.end() ? *shared : round.emplace_back(Carrier{participant});
       carrier.asked.push_back(std::move(one));
       carrier.askers.push_back(&command);
     }
@@ -248,11 +273,11 @@ bool LockedGroups::deliver(const Carrier& carrier, Response&& response) {
     check.note(*command, inner);
     run.conversation()->answer(carrier.asked[index].number, std::move(inner));
   };
-  if (carrier.group == nullptr) {
+  if (carrier.participant == nullptr) {
     answer(0, std::move(response));
     return true;
   }
-  if (!accept_part(*carrier.group, response)) return false;
+  if (!accept_part(*carrier.participant, response)) return false;
   const bool is_whole = response.values.size() == carrier.asked.size() && response.value.empty();
   for (size_t i = 0; i < carrier.asked.size(); ++i) {
     auto decoded = region::decode_responses(is_whole ? BytesView(response.values[i]) : BytesView());
@@ -269,73 +294,83 @@ bool LockedGroups::deliver(const Carrier& carrier, Response&& response) {
 
 // -- Requests
 
-LockedGroups::Group* LockedGroups::find_group(const Request& request) {
-  const TransactionPlan& plan = context_.plan;
-  const auto name_of = [&plan](const Group& group) { return plan.group_of(group.commands->key); };
-  const auto at = std::ranges::lower_bound(groups, plan.group_of(request.key), KeyLess(), name_of);
-  return at != groups.end() && name_of(*at) == plan.group_of(request.key) ? &*at : nullptr;
+void LockedGroups::add_watches(Request& request, const Participant& participant) const {
+  if (!step_.checks_watches) return;
+  if (!participant.is_wide()) context_.plan.add_watches(request, request.key);
+  for (const GroupCommands* group : participant.groups) context_.plan.add_watches(request, group->key);
 }
 
 // Each request says how many requests have run on the draft, so a delayed request cannot change it unnoticed.
-Request LockedGroups::request_for(const Group& group, GroupCall&& call,
+Request LockedGroups::request_for(const Participant& participant, GroupCall&& call,
                                   const region::CommitStep& step) const {
   Request request = call.next_request();
   // An older coordinator would let a read pass the locks of other transactions.
-  request.op = group.commands->writes || !has_two_phases_ ? Op::transaction : Op::transaction_read;
-  set_flag(request, TransactionFlag::continues, group.is_locked);
-  request.passes_holds = group.is_locked;
-  region::arg::PartsBefore::set(request, group.parts);
+  request.op = participant.commands->writes || !has_two_phases_ ? Op::transaction : Op::transaction_read;
+  set_flag(request, TransactionFlag::continues, participant.is_locked);
+  request.passes_holds = participant.is_locked;
+  region::arg::PartsBefore::set(request, participant.parts);
   region::arg::Resp3::set(request, protocol_ == Protocol::resp3);
   request.args.back() = id_;
   if (has_two_phases_)
-    set_commit_step(request, id_ + group.lock.grant, {step.role, extra_lease_ms_, step.peers});
-  open_to_group(request, context_.plan, *group.commands, context_.rights);
+    set_commit_step(request, id_ + participant.lock.grant, {step.role, extra_lease_ms_, step.peers});
+  if (participant.is_wide())
+    open_to_groups(request, context_.plan, participant.groups, context_.rights);
+  else
+    open_to_group(request, context_.plan, *participant.commands, context_.rights);
   return request;
 }
 
 // Returns a request for the group's draft, with the unsent commands before the index `before`, and `inner`.
 // The first such request takes the lock.
-Request LockedGroups::next_part(Group& group, uint32_t before, std::span<const Conversation::Asked> inner) {
+Request LockedGroups::next_part(Participant& participant, uint32_t before,
+                                std::span<const Conversation::Asked> inner) {
   const TransactionPlan& plan = context_.plan;
-  const std::span<const Piece> pieces = group.commands->pieces;
-  const size_t first = group.sent;
-  GroupCall call(group.commands->key, true);
-  for (; group.sent < pieces.size() && pieces[group.sent].command < before; ++group.sent)
-    if (const Piece& piece = pieces[group.sent]; !is_combined(piece))
-      add_piece(call, plan.commands()[piece.command], piece);
+  const std::span<const Piece> pieces = participant.commands->pieces;
+  const size_t first = participant.sent;
+  GroupCall call(participant.commands->key, true);
+  for (; participant.sent < pieces.size() && pieces[participant.sent].command < before; ++participant.sent) {
+    const Piece& piece = pieces[participant.sent];
+    if (is_combined(piece)) continue;
+    const QueuedCommand& queued = plan.commands()[piece.command];
+    if (participant.is_wide())
+      add_group_marker(call, *queued.command, *participant.groups_of_pieces[participant.sent]);
+    add_piece(call, queued, piece);
+  }
   for (const Conversation::Asked& one : inner) call.add(one.request);
-  group.extra_ms += call.extra_ms;
-  Request part = request_for(group, std::move(call));
+  participant.extra_ms += call.extra_ms;
+  Request part = request_for(participant, std::move(call));
   set_flag(part, TransactionFlag::uncommitted);
   set_flag(part, TransactionFlag::stays_open);
-  group.parts += part.value.empty() ? 0 : 1;
-  if (group.is_locked) renew_until_overdue(renews_until_, part, context_.node, extra_lease_ms_);
-  if (!group.is_locked && step_.checks_watches) plan.add_watches(part);
-  if (!group.is_locked && context_.woken_for == group.commands->key) region::arg::IsWoken::set(part, true);
-  add_scripts(part, plan, pieces.subspan(first, group.sent - first), context_.node, context_.grant);
+  participant.parts += part.value.empty() ? 0 : 1;
+  if (participant.is_locked) renew_until_overdue(renews_until_, part, context_.node, extra_lease_ms_);
+  if (!participant.is_locked) add_watches(part, participant);
+  if (!participant.is_locked && context_.woken_for == participant.commands->key)
+    region::arg::IsWoken::set(part, true);
+  add_scripts(part, plan, pieces.subspan(first, participant.sent - first), context_.node, context_.grant);
   return part;
 }
 
-// A draft without commands survives a sync or an expiry, so the watched keys are checked once more.
-Request LockedGroups::last_request(Group& group, const region::CommitStep& step) {
-  GroupCall call(group.commands->key, true);
-  call.extra_ms = group.extra_ms;
-  Request last = request_for(group, std::move(call), step);
+// A draft without commands survives a sync, so the watched keys are checked once more.
+Request LockedGroups::last_request(Participant& participant, const region::CommitStep& step) {
+  GroupCall call(participant.commands->key, true);
+  call.extra_ms = participant.extra_ms;
+  Request last = request_for(participant, std::move(call), step);
   // No renewal may follow, because the inquiry about a lost request waits for the lock to expire.
-  group.is_locked = false;
+  participant.is_locked = false;
   renew_until_overdue(renews_until_, last, context_.node, extra_lease_ms_);
-  if (step_.checks_watches && has_two_phases_) context_.plan.add_watches(last);
+  if (has_two_phases_) add_watches(last, participant);
   set_flag(last, TransactionFlag::replies_later,
-           reply_bytes_ > 0 && reply_bytes_ + group.lock.reply_bytes > kCollectedReplyBytesMax);
-  reply_bytes_ += group.lock.reply_bytes;
-  group.may_be_prepared = step.role == region::CommitRole::prepare;
+           reply_bytes_ > 0 && reply_bytes_ + participant.lock.reply_bytes > kCollectedReplyBytesMax);
+  reply_bytes_ += participant.lock.reply_bytes;
+  participant.may_be_prepared = step.role == region::CommitRole::prepare;
   return last;
 }
 
 // At an older coordinator, an empty request without the flag `continues` ends the lock.
-Request LockedGroups::request_to_unlock(const Group& group, region::SettleAction action) const {
-  if (has_two_phases_) return request_to_settle(action, group.commands->key, id_ + group.lock.grant);
-  Request request = GroupCall(group.commands->key, false, id_).next_request();
+Request LockedGroups::request_to_unlock(const Participant& participant, region::SettleAction action) const {
+  if (has_two_phases_)
+    return request_to_settle(action, participant.commands->key, id_ + participant.lock.grant);
+  Request request = GroupCall(participant.commands->key, false, id_).next_request();
   request.passes_holds = true;
   return request;
 }
@@ -344,27 +379,35 @@ Request LockedGroups::request_to_unlock(const Group& group, region::SettleAction
 Routine LockedGroups::release(Conversation& c) {
   const bool has_aborted = has_failed_watch || (failure && failure->outcome == region::Outcome::rejected);
   std::vector<Request> requests;
-  for (Group& group : groups)
-    if (std::exchange(group.is_locked, false) || (group.may_be_prepared && has_aborted))
-      requests.push_back(request_to_unlock(group, region::SettleAction::abort));
+  for (Participant& participant : participants)
+    if (std::exchange(participant.is_locked, false) || (participant.may_be_prepared && has_aborted))
+      requests.push_back(request_to_unlock(participant, region::SettleAction::abort));
   co_await c.ask_all(std::move(requests));
+}
+
+// Before format 17, only an empty request on the draft renews a lock.
+Request LockedGroups::renewal_of(const Participant& participant) const {
+  const KeyView key = participant.commands->key;
+  if (context_.node.has_wide_updates()) return request_to_settle(region::SettleAction::renew, key, id_);
+  Request renewal = request_for(participant, {key, true});
+  region::arg::PartsBefore::set(renewal, 0);
+  set_flag(renewal, TransactionFlag::uncommitted);
+  set_flag(renewal, TransactionFlag::stays_open);
+  return renewal;
 }
 
 std::vector<Request> LockedGroups::renewals() {
   const Instant now = context_.node.statistics->now();
-  if (renews_until_ && now > *renews_until_) return {};
-  if (next_renewed_ == 0 && now - renewed_ < Duration::millis(extra_lease_ms_ / 2)) return {};
-  if (next_renewed_ == 0) renewed_ = now;
-  const std::span<const Group> due =
-      std::span(groups).subspan(next_renewed_, std::min(kRenewalsOfTickMax, groups.size() - next_renewed_));
-  next_renewed_ = (next_renewed_ + due.size()) % groups.size();
+  const bool is_unordered = !joins_groups_ && has_wide_updates(context_);
+  if ((renews_until_ && now > *renews_until_) ||
+      (is_unordered && waits_since_ && now - *waits_since_ > kUnorderedWaitMax))
+    return {};
+  const bool renews_tried = context_.node.has_wide_updates();
   std::vector<Request> requests;
-  for (const Group& group : due) {
-    if (!group.is_locked) continue;
-    Request& renewal = requests.emplace_back(request_for(group, {group.commands->key, true}));
-    region::arg::PartsBefore::set(renewal, 0);
-    set_flag(renewal, TransactionFlag::uncommitted);
-    set_flag(renewal, TransactionFlag::stays_open);
+  for (size_t left = std::min(kRenewalsOfTickMax, participants.size()); left > 0; --left) {
+    const Participant& one = participants[next_renewed_];
+    next_renewed_ = (next_renewed_ + 1) % participants.size();
+    if (one.is_locked || (one.is_tried && renews_tried)) requests.push_back(renewal_of(one));
   }
   return requests;
 }
@@ -380,9 +423,9 @@ bool LockedGroups::fail(Response why) {
   return false;
 }
 
-bool LockedGroups::accept_part(Group& group, Response& response) {
+bool LockedGroups::accept_part(Participant& participant, Response& response) {
   // A group that has timed out would delay the release for as long again.
-  group.is_locked = response.outcome == region::Outcome::done && response.found;
+  participant.is_locked = response.outcome == region::Outcome::done && response.found;
   if (response.outcome != region::Outcome::done) return fail(response);
   has_failed_watch = has_failed_watch || !response.found;
   if (!response.found) return false;
@@ -392,17 +435,17 @@ bool LockedGroups::accept_part(Group& group, Response& response) {
   auto state =
       region::decode_versioned<region::LockState>(region::kCommitVersion, response.values.back(), "a lock");
   if (!state) return fail(region::rejected(state.error()));
-  group.lock = std::move(*state);
+  participant.lock = std::move(*state);
   response.values.pop_back();
   return true;
 }
 
-bool LockedGroups::accept_last(Group& group, Response&& response) {
+bool LockedGroups::accept_last(Participant& participant, Response&& response) {
   if (response.outcome != region::Outcome::done) return fail(std::move(response));
   has_failed_watch = has_failed_watch || !response.found;
   if (!response.found) return false;
   if (!has_two_phases_) reply_bytes_ += bytes_of_values(response);
-  group.response = std::move(response);
+  participant.response = std::move(response);
   return true;
 }
 

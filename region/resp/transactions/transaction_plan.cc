@@ -456,8 +456,8 @@ std::span<const KeyView> TransactionPlan::watched_in_group_of(KeyView key) const
   return at == watched_groups_.end() ? std::span<const KeyView>() : at->second;
 }
 
-void TransactionPlan::add_watches(region::Request& request) const {
-  for (const KeyView key : watched_in_group_of(request.key))
+void TransactionPlan::add_watches(region::Request& request, KeyView of_group) const {
+  for (const KeyView key : watched_in_group_of(of_group))
     region::add_watch(request, key, watched_.tokens.find(key)->second);
 }
 

@@ -107,8 +107,9 @@ class TransactionPlan {
   // Maps the name of each watched group to its watched keys.
   const std::map<KeyView, std::vector<KeyView>, KeyLess>& watched_groups() const { return watched_groups_; }
   std::span<const KeyView> watched_in_group_of(KeyView key) const;
-  // Makes the request check the watched keys of its group. Requires: open_to_group() has seen the request.
-  void add_watches(region::Request& request) const;
+  // Makes the request check the watched keys of the key's group. Requires: open_to_group() has seen the
+  // request.
+  void add_watches(region::Request& request, KeyView of_group) const;
 
  private:
   const std::vector<QueuedCommand>& commands_;
