@@ -341,8 +341,9 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
     const auto wrong = sim::run_two_phases(where, seed);
     return wrong ? Catch{"two phases", *wrong} : Catch{};
   }
-  if (where == "key counts") {
-    const auto wrong = sim::run_key_counts(seed);
+  if (where.starts_with("key counts")) {
+    const auto wrong =
+        where == "key counts" ? sim::run_key_counts(seed) : sim::run_key_counts_in_outage(seed);
     return wrong ? Catch{"key counts", *wrong} : Catch{};
   }
   if (where.starts_with("schedule: ")) {

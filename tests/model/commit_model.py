@@ -18,6 +18,9 @@ a deposed coordinator of P, a full disk, and the death of the client's node. It 
 The scenario "lost quorum" also erases the records of one group, and checks progress alone. The scenario "locks" lets
 three transactions lock overlapping groups, and checks that none deadlocks or starves.
 
+In the scenario "expiry", a transaction removes the TTL of a key that it has locked alive, while that TTL ends. No
+read may see the key expired if the transaction commits, and no other region may remove the key's value.
+
 Then each condition is left out in turn, and the program shows what goes wrong without it.
 """
 
@@ -42,6 +45,9 @@ MUTATIONS = {
     "parallel requests wait for locks": "locks",
     "higher locks are kept during a wait": "locks",
     "a transaction never waits": "locks",
+    "reads pass a lock whose key has expired": "expiry",
+    "a watermark passes a lock whose key has expired": "expiry",
+    "a watermark forgets the update of that lock": "expiry",
 }
 FAULTS_MAX = 2
 R, P, D = range(3)
@@ -283,12 +289,55 @@ def check_locks(mutation: str) -> None:
                 raise graph.violation(f"transaction {victim} starves", min(states))
 
 
+# -- A key that expires under its lock
+
+class Expiry(NamedTuple):
+    transaction: str = "unsent"  # This becomes "locked", "logged" and "committed", or else "ended".
+    has_passed: bool = False  # The time of the key's expiry has passed.
+    is_seen_expired: bool = False
+    watermark: str = ""  # A watermark above that time "awaits the lock", "awaits the update", or is "sent".
+    is_removed: bool = False  # Another region has removed the key without having the transaction's update.
+
+
+def expiry_moves(s: Expiry, mutation: str) -> Iterator[Tuple[str, Expiry]]:
+    is_locked, is_logged = s.transaction == "locked", s.transaction == "logged"
+    if s.transaction == "committed":
+        require(not s.is_seen_expired, "an expired key has come back")
+        require(not s.is_removed, "another region has removed a key that has no TTL")
+    if s.transaction == "unsent":
+        yield "work: lock", s._replace(transaction="ended" if s.has_passed else "locked")
+    if is_locked:
+        yield "work: log the update", s._replace(transaction="logged")
+    if is_logged:
+        yield "work: commit", s._replace(transaction="committed")
+    if is_locked or is_logged:
+        yield "an election loses the transaction", s._replace(transaction="ended")
+    if not s.has_passed:
+        yield "work: the TTL ends", s._replace(has_passed=True)
+        return
+    if s.transaction == "ended" or (is_locked and mutation.startswith("reads pass")):
+        yield "read", s._replace(is_seen_expired=True)
+    if not s.watermark:
+        awaits_lock = is_locked and not mutation.startswith("a watermark passes")
+        step = "awaits the lock" if awaits_lock else "awaits the update" if is_logged else "sent"
+        yield "work: begin a watermark", s._replace(watermark=step)
+    if s.watermark == "awaits the lock" and not is_locked:
+        step = "sent" if mutation.startswith("a watermark forgets") else "awaits the update"
+        yield "work: the lock has ended", s._replace(watermark=step)
+    if s.watermark == "awaits the update" and not is_logged:
+        yield "work: send the watermark", s._replace(watermark="sent")
+    if s.watermark == "sent" and s.transaction != "committed":
+        yield "another region removes the key", s._replace(is_removed=True)
+
+
 def check(scenario: str, mutation: str) -> None:
     if scenario == "locks":
         check_locks(mutation)
+    elif scenario == "expiry":
+        Graph(Expiry(), lambda s: expiry_moves(s, mutation)).require_progress(lambda s: s.watermark == "sent", ("work",))
     else:
         Graph(State(), Commit(scenario, mutation).moves).require_progress(is_settled, ("work",))
 
 
 if __name__ == "__main__":
-    sys.exit(report(check, ("commit", "lost quorum", "locks"), MUTATIONS))
+    sys.exit(report(check, ("commit", "lost quorum", "locks", "expiry"), MUTATIONS))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Updates of several keys of one group, under elections that stop halfway (rule 47).
+"""Updates of several keys of one group, and wide updates of several groups, under elections that stop halfway (rule 47).
 
 Three replicas have R = W = 2. Records travel one by one, and an election may follow any step. A deposed coordinator
 does nothing more; coordinator_model.py covers its messages. A key's content is the set of the writes that it reflects.
@@ -25,6 +25,7 @@ class Request(NamedTuple):
     name: str
     reads: str
     writes: str
+    group: str = "g"  # A wide update has the group "*".
 
 
 X_TO_Y, Y_TO_X, SET_X = Request("y:=x", "x", "y"), Request("x:=y", "y", "x"), Request("SET x", "", "x")
@@ -32,6 +33,8 @@ MGET, DUMP = Request("MGET", "xy", ""), Request("dump", "xy", "")
 SCENARIOS = {  # each with its number of epochs
     "crossed scripts": (4, (X_TO_Y, Y_TO_X)),
     "unrelated scripts": (4, (X_TO_Y, Request("INCR z", "z", "z"))),
+    "crossed wide updates": (4, (X_TO_Y._replace(group="*"), Y_TO_X._replace(group="*"))),
+    "a wide update and another group": (4, (X_TO_Y._replace(group="*"), Request("INCR z", "z", "z", "z"))),
     "a transfer": (2, (Request("transfer", "xy", "xy"), Y_TO_X, MGET)),
     "a dump": (2, (X_TO_Y, SET_X, DUMP)),
     "a passing read": (2, (X_TO_Y, SET_X, Request("GET x", "x", ""), MGET)),
@@ -41,6 +44,8 @@ MUTATIONS = {
     "updates of one epoch can be rivals": "unrelated scripts",
     "writes pass inherited updates of other keys": "unrelated scripts",
     "writes pass an update that has read their key": "a dump",
+    "a wide update has rivals only in the groups that it writes": "crossed wide updates",
+    "writes of other groups pass an inherited wide update": "a wide update and another group",
     "a script reads uncommitted writes": "a dump",
     "a read waits only for its first key": "a passing read",
 }
@@ -77,6 +82,10 @@ def share(keys: str, others: str) -> bool:
     return any(key in others for key in keys)
 
 
+def share_group(one: Request, other: Request) -> bool:
+    return one.group == other.group or "*" in (one.group, other.group)
+
+
 @functools.lru_cache(maxsize=None)
 def is_serializable(requests: Tuple[Request, ...], runs: Tuple[Run, ...], ids: Ids) -> bool:
     def fits(i: int, earlier: Ids) -> bool:
@@ -109,7 +118,9 @@ class Model:
     def are_rivals(self, state: State, i: int, j: int) -> bool:
         if i in state.runs[j].seen or j in state.runs[i].seen:
             return False
-        if self.mutation == "rivals must share a written key":
+        if not share_group(self.requests[i], self.requests[j]):
+            return False
+        if self.mutation == "rivals must share a written key" or self.mutation.startswith("a wide update has rivals"):
             return share(self.requests[i].writes, self.requests[j].writes)
         return state.runs[i].epoch != state.runs[j].epoch or self.mutation == "updates of one epoch can be rivals"
 
@@ -142,7 +153,10 @@ class Model:
         if share(request.reads + request.writes, other.writes):
             return True
         if is_inherited:  # Only the coordinator that made an update knows which keys it has read.
-            return record.holds and self.mutation != "writes pass inherited updates of other keys"
+            if self.mutation.startswith("writes of other groups") and other.group == "*":
+                return False
+            return record.holds and share_group(request, other) and self.mutation != \
+                "writes pass inherited updates of other keys"
         return share(request.writes, other.reads) and self.mutation != "writes pass an update that has read their key"
 
     def run(self, state: State, i: int, rows: Ids) -> Iterator[Move]:

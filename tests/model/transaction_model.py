@@ -30,7 +30,7 @@ MUTATIONS = {  # each with the client that shows it
     "a large transaction commits in parts": "alone",
     "updates enter during a transaction": "alone",
     "a transaction goes on after a sync": "alone",
-    "a transaction goes on after the key's expiry": "alone",
+    "an expiry passes a draft": "alone",
     "a transaction begins on uncommitted rows": "alone",
     "a watch is not answered like a read": "watches",
     "an update keeps the key's version": "watches",
@@ -178,10 +178,8 @@ class Model:
     def expiry(self, state: State) -> Iterator[Move]:
         if EXPIRED in state.used:
             return
-        leaders = state.leaders
-        if self.mutation != "a transaction goes on after the key's expiry":
-            leaders = tuple(leader._replace(draft=None) for leader in leaders)
-        yield "expiry", state._replace(leaders=leaders, used=state.used | {EXPIRED})
+        if all(leader.draft is None for leader in state.leaders) or self.mutation == "an expiry passes a draft":
+            yield "expiry", state._replace(used=state.used | {EXPIRED})
 
     def moves(self, state: State) -> Iterator[Move]:
         for epoch in range(len(state.leaders)):

@@ -188,13 +188,10 @@ TEST_CASE("scripts: something happens during a pause, the script stays atomic", 
   const uint64_t slow = world.send(world.other, script_on("k", kSlowTicket));
   world.run_for(Duration::millis(10));
   REQUIRE_FALSE(world.response(slow));
-  const int ticket = expires ? 1 : 11;
-  const auto check_ticket = [&] {
-    CHECK(world.answers({slow})[0].value == ":" + std::to_string(ticket) + "\r\n");
-  };
+  const auto check_ticket = [&] { CHECK(world.answers({slow})[0].value == ":11\r\n"); };
   SECTION("other keys are written, and a write of its key waits") {
     CHECK(world.set(world.other, "first", "w").outcome == Outcome::done);
-    CHECK(world.add(world.other, "k", 100).value == std::to_string(ticket + 100));
+    CHECK(world.add(world.other, "k", 100).value == (expires ? "100" : "111"));
     check_ticket();
   }
   SECTION("another region increments its key") {

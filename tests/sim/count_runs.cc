@@ -28,6 +28,19 @@ class CountingStage : ReplicaStage {
     expect(counted_ > compared / 2, "most counts have listed the keys");
   }
 
+  // The database is too large for an exact count, and its expired keys stay while the other region is away.
+  void run_without_other_region() {
+    for (size_t i = 0; i < 20 * kWalkedRows; ++i) set(x, "further" + std::to_string(i), "v");
+    expect(walk(x, true).listed.empty(), "a large database is listed");
+    for (uint32_t a = 0; a < 3; ++a) world.kill(world.machine(1, a), false);
+    for (size_t i = 0; i < 50; ++i)
+      call(x, request(Op::script, "brief" + std::to_string(i), "redis.call('SET',KEYS[1],1,'PX',500)"));
+    for (int minute = 0; minute < 3; ++minute) {
+      world.run_for(Duration::seconds(minute == 0 ? 15 : 60));
+      expect(try_compare(x), "the keys have changed during a comparison");
+    }
+  }
+
  private:
   static constexpr size_t kWalkedRows = 24;
 
@@ -113,6 +126,10 @@ class CountingStage : ReplicaStage {
 
 std::optional<std::string> run_key_counts(uint64_t seed) {
   return what_fails([seed] { CountingStage(seed).run(); });
+}
+
+std::optional<std::string> run_key_counts_in_outage(uint64_t seed) {
+  return what_fails([seed] { CountingStage(seed).run_without_other_region(); });
 }
 
 }  // namespace atolldb::sim

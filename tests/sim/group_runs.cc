@@ -4,6 +4,7 @@
 
 #include "storage/interface/delta_stream.h"
 #include "tests/sim/group_load.h"
+#include "tests/sim/redis_client.h"
 #include "tests/sim/replica_stage.h"
 #include "wan/core/message.h"
 
@@ -35,6 +36,11 @@ class GroupStage : public ReplicaStage {
   // This value alone fills the window of a stream that has just begun.
   static Bytes large_value() { return Bytes(storage::DeltaStream::kWindowBytesLeast, 'v') + "!"; }
   uint32_t far() const { return world.machine(1, 0); }
+  // The stage has one partition, so a transaction on several groups makes a wide update.
+  void start_transaction(uint32_t machine, const Bytes& commands) {
+    redis_.send(machine, "MULTI\n" + commands + "\nEXEC", [](const RedisReply&) {});
+    world.run_for(Duration::millis(20));
+  }
 
   // From now on, the first region's followers hear of no commit, and no new coordinator there gets its
   // opening committed. The network also loses the frames with `text` that go to the region `not_to`.
@@ -58,18 +64,17 @@ class GroupStage : public ReplicaStage {
            "the stream has stalled");
     expect(get(y, kQueue) == entry && get(far(), kQueue) == entry, "the queue entry is wrong");
   }
+
+ private:
+  RedisClient redis_{world};
 };
 
-// Two coordinators each log a script alone, which writes its key if the other script's key is absent. A third
-// election lets the first script hold, and a fourth election finds both.
-void scripts_miss_each_other(uint64_t seed) {
-  GroupStage s(GroupStage::options(seed, 1));
+// Two coordinators each log a write alone. A third election lets the first write hold, and a fourth election
+// finds both.
+void let_writes_miss_each_other(GroupStage& s, const std::function<void(uint32_t machine)>& write) {
   s.withhold_outcomes("ALONE");
   for (const uint32_t machine : {s.x, s.y}) {
-    const Bytes other = machine == s.x ? s.kQueue : s.kJob;
-    s.start(machine, s.script(machine == s.x ? s.kJob : s.kQueue,
-                              "if not redis.call('GET','" + other +
-                                  "') then redis.call('SET',KEYS[1],('alone'):upper()) end"));
+    write(machine);
     s.world.kill(machine, false);
     s.world.run_for(s.kElection);
   }
@@ -84,8 +89,32 @@ void scripts_miss_each_other(uint64_t seed) {
   s.world.kill(third, false);
   s.world.start(s.y);
   s.converge();
+}
+
+// Each script writes its key if the other script's key is absent.
+void scripts_miss_each_other(uint64_t seed) {
+  GroupStage s(GroupStage::options(seed, 1));
+  let_writes_miss_each_other(s, [&s](uint32_t machine) {
+    const Bytes other = machine == s.x ? s.kQueue : s.kJob;
+    s.start(machine, s.script(machine == s.x ? s.kJob : s.kQueue,
+                              "if not redis.call('GET','" + other +
+                                  "') then redis.call('SET',KEYS[1],('alone'):upper()) end"));
+  });
   const Bytes both = s.get(s.y, s.kJob) + s.get(s.y, s.kQueue);
   expect(both == "ALONE", "of two scripts that exclude each other, the keys hold '" + both + "'");
+}
+
+// The second write is a transaction, which only reads the group of the first write.
+void transaction_misses_write(uint64_t seed) {
+  GroupStage s(GroupStage::options(seed, 1));
+  let_writes_miss_each_other(s, [&s](uint32_t machine) {
+    if (machine == s.x)
+      s.start(machine, s.set_if_absent("read", "ALONE"));
+    else
+      s.start_transaction(machine, "GET read\nSET a ALONE");
+  });
+  const Bytes both = s.get(s.y, "read") + s.get(s.y, "a");
+  expect(both == "ALONE", "of a transaction and a write that it has missed, the keys hold '" + both + "'");
 }
 
 // Machine x acknowledges two writes that were pending together. Its successor replicates a new verdict on
@@ -142,6 +171,20 @@ void write_meets_inherited(uint64_t seed) {
   expect(s.is_done(entry), "a write does not go on after the inherited write");
 }
 
+// The inherited write does not name all groups that it has read.
+void write_meets_inherited_transaction(uint64_t seed) {
+  GroupStage s(GroupStage::options(seed, 1));
+  s.withhold_outcomes();
+  s.start_transaction(s.x, "SET a 1\nGET b\nGET c");
+  s.world.kill(s.x, false);
+  s.world.run_for(s.kElection);
+  s.world.use_old_clients();
+  const auto write = s.start(s.y, s.request(region::Op::set, "c", "later"));
+  expect(s.held(s.y, "c").empty(), "a write has passed an inherited write that has read its key");
+  s.converge();
+  expect(s.is_done(write) && s.get(s.y, "a") == "1", "a write does not go on after the inherited write");
+}
+
 // The network loses the job on its way to the second region. In odd seeds, the writes are not guarded.
 void job_is_lost(uint64_t seed, region::Op op) {
   GroupStage s(GroupStage::options(seed, 2));
@@ -163,6 +206,20 @@ void job_meets_script(uint64_t seed) {
   for (const char* key : {s.kQueue, "other"}) s.set(s.far(), key, "1");
   s.world.run_until([&] { return s.held(s.x, "other") == "1"; }, Duration::seconds(10), Duration::millis(20));
   expect(!s.is_done(script), "an update of another group has waited for a script");
+  expect(s.get(s.x, s.kQueue).empty(), "a queue entry has passed its waiting job");
+  s.expect_both_everywhere("1");
+}
+
+// The job is a further key of a wide update.
+void wide_job_meets_script(uint64_t seed) {
+  WorldOptions options = GroupStage::options(seed, 2);
+  options.clears.at_once_max = 1;
+  GroupStage s(options);
+  const auto script = s.start(s.x, s.script(s.kJob, "redis.call('GET',KEYS[1]) for i=1,1000000 do end"));
+  s.start_transaction(s.far(), "SET a 1\nSET {g}job \"the job\"");
+  s.set(s.far(), s.kQueue, "1");
+  s.world.run_for(Duration::millis(300));
+  expect(!s.is_done(script), "the script has ended too early");
   expect(s.get(s.x, s.kQueue).empty(), "a queue entry has passed its waiting job");
   s.expect_both_everywhere("1");
 }
@@ -284,6 +341,9 @@ using GroupRun = void (*)(uint64_t);
 const std::map<std::string, GroupRun, std::less<>>& all_group_runs() {
   static const std::map<std::string, GroupRun, std::less<>> kRuns{
       {"group: write skew", scripts_miss_each_other},
+      {"group: wide rival", transaction_misses_write},
+      {"group: inherited wide write", write_meets_inherited_transaction},
+      {"group: waiting wide job", wide_job_meets_script},
       {"group: one epoch", writes_of_one_epoch},
       {"group: inherited write", write_meets_inherited},
       {"group: lost job", [](uint64_t seed) { job_is_lost(seed, region::Op::set); }},

@@ -37,6 +37,10 @@ TEST_CASE("key counts: two regions write and keys expire, each count equals a li
   CHECK(run_key_counts(seed).value_or("") == "");
 }
 
+TEST_CASE("key counts: a region is dead, a large database leaves out its expired keys", "[sim]") {
+  CHECK(run_key_counts_in_outage(1).value_or("") == "");
+}
+
 TEST_CASE("moves between sets: a member is held, it is taken once and never lost (hazard 128, G7)", "[sim]") {
   const std::string name = GENERATE(from_range(move_runs()));
   const uint64_t seed = GENERATE(1, 2, 3);

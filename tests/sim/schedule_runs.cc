@@ -224,33 +224,49 @@ void drafts_lack_memory(uint64_t seed, Duration wait_min) {
   for (const char* key : {"a", "b", "c"}) expect(s.get(s.y, key) == "1", "a transaction is lost");
 }
 
-void further_key_expires(uint64_t seed) {
+// The key "b" expires while a script that removes its TTL is paused. The read arrives after that time.
+void key_expires_in_script(uint64_t seed, const Bytes& text, region::Request&& read) {
   OneGroup s(seed);
   s.call(s.x, OneGroup::program(region::Op::transaction, {"b"}, "SET b v PX 40\r\n"));
-  const auto script = s.script({"a"}, "redis.call('PERSIST','b')" + OneGroup::pauses(), Duration::millis(60));
-  const Bytes before = s.get(s.y, "b");
-  s.finish({script});
-  expect(before.empty() && s.get(s.y, "b").empty(), "a key has come back after a client saw it expired");
+  const auto script = s.script({"a"}, text, Duration::millis(60));
+  const auto answer = s.start(s.y, std::move(read));
+  expect(!OneGroup::is_done(script), "the script has ended before the read");
+  s.finish({script, answer});
+  expect(s.get(s.y, "b") == "v", "a key has expired between two commands of a script");
+  expect(answer->value == "v" || std::ranges::count(answer->values, "b") == 1,
+         "a key has come back after a client saw it expired");
+}
+
+void further_key_expires(uint64_t seed, region::Op op) {
+  key_expires_in_script(seed, "redis.call('PERSIST','b')" + OneGroup::pauses(),
+                        OneGroup::request(op, op == region::Op::get ? "b" : ""));
+}
+
+void unused_key_expires(uint64_t seed) {
+  key_expires_in_script(seed, "redis.call('DBSIZE')" + OneGroup::pauses() + "redis.call('PERSIST','b')",
+                        OneGroup::request(region::Op::get, "b"));
+}
+
+void field_expires_in_script(uint64_t seed) {
+  OneGroup s(seed);
+  s.call(s.x,
+         OneGroup::program(region::Op::transaction, {"b"}, "HSET b f v\r\nHPEXPIRE b 40 FIELDS 1 f\r\n"));
+  const auto script = s.script(
+      {"a"}, "redis.call('HLEN','b')" + OneGroup::pauses() + "redis.call('HPERSIST','b','FIELDS',1,'f')",
+      Duration::millis(60));
+  const auto read = s.start(s.y, OneGroup::request(region::Op::hlen, "b"));
+  s.finish({script, read});
+  expect(read->number == 1, "a field has come back after a client saw it expired");
 }
 
 // One of the script's keys expires every 50 ms, for longer than finish() waits.
-void keys_keep_expiring(uint64_t seed, const Bytes& command) {
+void keys_keep_expiring(uint64_t seed) {
   OneGroup s(seed);
   s.finish({s.script({"a"}, "for i=1,120 do redis.call('SET',i,'v','PX',200 + 50 * i) end")});
   s.world.run_for(Duration::millis(250));
-  s.finish({s.script({"a"}, "for i=1,120 do redis.call(" + command + ") end" + OneGroup::pauses())});
-  expect(s.get(s.y, "120").empty(), "the script has not changed its keys");
-}
-
-void extended_keys_keep_expiring(uint64_t seed) {
-  OneGroup s(seed);
-  s.finish({s.script({"a"}, "for i=1,120 do redis.call('SET',i,'v','PX',200 + 50 * i) end")});
-  s.world.run_for(Duration::millis(250));
-  const auto script = s.script({"a"}, "for i=1,120 do redis.call('PERSIST',i) end" + OneGroup::pauses(),
-                               Duration::seconds(2));
-  const auto read = s.start(s.y, OneGroup::request(region::Op::get, "key"));
-  expect(script->outcome == region::Outcome::rejected && OneGroup::is_done(read),
-         "a script that cannot end blocks its group");
+  s.finish({s.script({"a"}, "for i=1,120 do redis.call('PERSIST',i) end" + OneGroup::pauses())});
+  s.world.run_for(Duration::seconds(7));
+  expect(s.get(s.y, "10") == "v" && s.get(s.y, "120") == "v", "the script has not changed its keys");
 }
 
 void hold_covers_keys(uint64_t seed) {
@@ -365,14 +381,15 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: large drafts", [](uint64_t seed) { drafts_lack_memory(seed, {}); }},
       {"schedule: long line", [](uint64_t seed) { drafts_lack_memory(seed, Duration::seconds(63)); }},
       {"schedule: listing", script_lists_keys},
-      {"schedule: expiry", further_key_expires},
+      {"schedule: expiry", [](uint64_t seed) { further_key_expires(seed, region::Op::get); }},
+      {"schedule: expiry, listing", [](uint64_t seed) { further_key_expires(seed, region::Op::keys); }},
+      {"schedule: expiry, unused key", unused_key_expires},
+      {"schedule: expiry, field", field_expires_in_script},
       {"schedule: woken client", read_follows_push},
       {"schedule: woken client, scripts", scripts_meet_woken_client},
       {"schedule: vain pop", woken_client_finds_nothing},
       {"schedule: large hold", hold_grows_to_group},
-      {"schedule: many expiries", [](uint64_t seed) { keys_keep_expiring(seed, "'DEL',i"); }},
-      {"schedule: overwritten expiries", [](uint64_t seed) { keys_keep_expiring(seed, "'SET',i,''"); }},
-      {"schedule: extended expiries", extended_keys_keep_expiring},
+      {"schedule: many expiries", keys_keep_expiring},
       {"schedule: hold", hold_covers_keys}};
   return runs;
 }

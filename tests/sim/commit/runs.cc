@@ -99,13 +99,18 @@ class TwoPhaseStage : public Stage {
   static bool is_last_of(const Request& request, const Bytes& key) {
     return region::is_transaction(request.op) && request.key.bytes() == key && !region::stays_open(request);
   }
-  // Returns once `command` is prepared. The decision is held back, and its lock is renewed.
-  Call prepare(const Bytes& command) {
-    Call call = start(client_at, "MULTI\n" + command + "\nSET " + deciding + " " + decided_ + "\nEXEC",
-                      [this](const Request& request) { return is_last_of(request, deciding); });
-    expect(call->held.size() == 1, "the transaction does not come to its decision");
+  // Returns when the transaction has come to its last request for `key`. That request is held back, and its
+  // lock is renewed.
+  Call hold_last(const Bytes& commands, const Bytes& key) {
+    Call call = start(client_at, "MULTI\n" + commands + "\nEXEC",
+                      [key](const Request& request) { return is_last_of(request, key); });
+    expect(call->held.size() == 1, "the transaction does not come to its last request");
     renew_while_held(call);
     return call;
+  }
+  // Returns once `command` is prepared. The decision is held back.
+  Call prepare(const Bytes& command) {
+    return hold_last(command + "\nSET " + deciding + " " + decided_, deciding);
   }
   // The client's node stalls, so its locks expire.
   static void stall(const Call& call) {
@@ -168,13 +173,11 @@ class TwoPhaseStage : public Stage {
   // The port regards a held request as sent, and no longer renews the lock of its group.
   void renew_while_held(const Call& call) {
     if (call->held.empty() || !call->is_alive) return;
-    Request renewal = call->held.front().request;
-    const Bytes lock_name(region::name_of_transaction(renewal));
-    region::set_commit_step(renewal, lock_name, {});
-    region::arg::PartsBefore::set(renewal, 0);
-    set_flag(renewal, region::TransactionFlag::uncommitted);
-    set_flag(renewal, region::TransactionFlag::stays_open);
-    world.request(call->machine, std::move(renewal), [](const region::Response*) {});
+    const Request& last = call->held.front().request;
+    world.request(
+        call->machine,
+        region::request_to_settle(region::SettleAction::renew, last.key, region::name_of_transaction(last)),
+        [](const region::Response*) {});
     world.at(world.now() + Duration::millis(500), [this, call] { renew_while_held(call); });
   }
 
@@ -428,6 +431,48 @@ void ttl_ends_while_prepared(uint64_t seed) {
   s.expect_outcome(true, "old");
 }
 
+// The key's TTL ends while the draft that removes the TTL is open.
+void ttl_ends_under_lock(uint64_t seed) {
+  TwoPhaseStage s(seed, 2);
+  s.ask(s.client_at, "PEXPIRE " + s.prepared + " 2000");
+  const auto transaction = s.hold_last("PERSIST " + s.prepared + "\nGET " + s.deciding, s.prepared);
+  s.run_ms(90'000);
+  s.decide(transaction);
+  s.settle();
+  for (const uint32_t machine : {s.client_at, s.world.machines() - 1})
+    expect(s.ask(machine, "GET " + s.prepared) == "old", "a key has expired under a lock");
+}
+
+size_t count_lock_requests(const TwoPhaseStage::Call& call) {
+  return static_cast<size_t>(std::ranges::count_if(call->seen, region::stays_open));
+}
+
+// One lock is granted at once. The request for the other lock takes longer than a lease.
+void round_of_locks_is_slow(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto transaction =
+      s.start(s.client_at, "MULTI\nAPPEND " + s.prepared + " +\nAPPEND " + s.deciding + " +\nEXEC",
+              [&s](const Request& request) { return request.key.bytes() == s.deciding; });
+  s.run_ms(4'000);
+  s.decide(transaction);
+  expect(count_lock_requests(transaction) == 2, "a lock has expired during its round");
+}
+
+// The client's node vanishes while it has locked many groups.
+void large_transaction_is_abandoned(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  Bytes writes;
+  for (int group = 0; group < 3'000; ++group) writes += "SET key" + std::to_string(group) + " new\n";
+  const auto transaction = s.start(s.client_at, "MULTI\n" + writes + "EXEC",
+                                   [](const Request& request) { return !region::stays_open(request); });
+  expect(s.wait([&] { return !transaction->held.empty(); }), "the transaction does not get its locks");
+  expect(count_lock_requests(transaction) == 3, "the groups of a partition do not share their lock");
+  const auto read = s.start(s.client_at, "GET key7");
+  expect(!read->reply, "a read passes a lock with writes");
+  s.run_ms(2'500);
+  expect(read->reply && read->reply->is_done(), "the lease of a lock grows with its transaction");
+}
+
 // The first coordinator's inquiry is delayed until its successor has applied the update, and the decision is
 // forgotten. That coordinator is paused meanwhile, so it does not know that it has a successor.
 void deposed_coordinator_inquires(uint64_t seed) {
@@ -511,6 +556,9 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: shared commit", reply_of_shared_commit_is_lost},
       {"two phases: second lock", lock_is_taken_twice},
       {"two phases: TTL", ttl_ends_while_prepared},
+      {"two phases: TTL under a lock", ttl_ends_under_lock},
+      {"two phases: slow round", round_of_locks_is_slow},
+      {"two phases: many groups", large_transaction_is_abandoned},
       {"two phases: one replica", [](uint64_t seed) { unguarded_record_is_superseded(seed, true); }},
       {"two phases: early sender", [](uint64_t seed) { unguarded_record_is_superseded(seed, false); }},
       {"two phases: deposed", deposed_coordinator_inquires}};
