@@ -34,7 +34,7 @@ void KeyScheduler::submit_portions(const Key& key, KeyWaits::Waiter& first) {
   const Request& request = first.request;
   if (term_.is_damaged()) return fail_first(key, {Errc::unavailable, kBeingRepaired});
   if (may_be_cancelled(term_, request)) return fail_first(key, {Errc::busy, kIdMayBeCancelled});
-  first.batch->note_expiry(first);  // The key cannot be read once it is half merged.
+  first.batch->delay_expiry(first);  // The key cannot be read once it is half merged.
   Batch& batch = first.batch->batch;
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
   ensure(update.has_value(), "a filled draft has writes");
