@@ -3,6 +3,7 @@
 that use WATCH, and concurrent writes in another region."""
 
 import contextlib
+import hashlib
 import os
 import random
 import signal
@@ -72,6 +73,16 @@ class TransactionsTest(SharedClusterTest):
             watched = dice.choice([[], [], ["a"], ["a", "c"]])
             self.assertEqual(self.execute_watched(node, watched, commands),
                              self.execute_watched(reference, watched, commands), commands)
+
+    def test_script_flush_behind_evalsha_forgets_only_the_earlier_scripts(self):
+        client = self.client("eu-1")
+        earlier, later, loaded = ("return redis.call('incrby', KEYS[1], {})".format(step) for step in (1, 10, 100))
+        digests = [hashlib.sha1(source.encode()).hexdigest() for source in (earlier, later, loaded)]
+        client.call("SCRIPT", "LOAD", earlier)
+        replies = execute(client, [["EVALSHA", digests[0], 1, "scripted"], ["SCRIPT", "FLUSH"],
+                                   ["SCRIPT", "LOAD", loaded], ["EVAL", later, 1, "scripted"]])
+        self.assertEqual(replies, [1, "OK", digests[2].encode(), 11])
+        self.assertEqual(client.call("SCRIPT", "EXISTS", *digests), [0, 1, 1])
 
     def test_client_leaves_behind_exec(self):
         reader = self.client("eu-2")

@@ -207,7 +207,6 @@ TEST_CASE("commits: a command changes the connection between two writes, they co
   CHECK_THAT(world.exec(world.client, {{"GET", "b"}, first, between, {"INCR", "a"}, {"GET", "b"}}),
              Catch::StartsWith("*5\r\n$-1\r\n:1\r\n") &&
                  Catch::EndsWith(between[0] == "HELLO" ? ":2\r\n_\r\n" : ":2\r\n$-1\r\n"));
-  CHECK(world.client.splits.empty());
 }
 
 TEST_CASE("commits: the quorums change within a transaction, its commit has the largest", "[region]") {
@@ -226,15 +225,31 @@ TEST_CASE("commits: the quorums change within a transaction, its commit has the 
   CHECK(world.client.session().w == 1);
 }
 
-TEST_CASE("commits: a context is read after a command on several groups, the transaction runs (G14)",
+TEST_CASE("commits: a context is read behind its key's write, several groups or a flush do nothing",
           "[region]") {
   CommitWorld world;
-  CHECK_THAT(
-      world.exec(world.client, {{"MSETNX", "a", "1", "b", "2"}, {"ATOLL.CONTEXT", "a"}, {"INCR", "a"}}),
-      Catch::StartsWith("*3\r\n:1\r\n$") && Catch::EndsWith("\r\n:2\r\n"));
-  CHECK(world.client.splits == "atoll.context");
-  CHECK_THAT(world.exec(world.client, {{"SET", "a", "1"}, {"ATOLL.CONTEXT", "a"}, {"RENAME", "b", "c"}}),
-             Catch::StartsWith("*3\r\n+OK\r\n$") && Catch::EndsWith("\r\n+OK\r\n"));
+  const Words set{"SET", "a", "1"}, context{"ATOLL.CONTEXT", "a"};
+  const Commands commands = GENERATE_COPY(Commands{{"MSETNX", "a", "1", "b", "2"}, context},
+                                          Commands{set, context, {"RENAME", "first", "b"}},
+                                          Commands{set, context, {"FLUSHDB"}, {"SET", "b", "2"}});
+  CHECK_THAT(world.exec(world.client, commands),
+             Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED a command on siblings"));
+  CHECK(world.ask(world.rival, {"KEYS", "*"}) == "*1\r\n$5\r\nfirst\r\n");
+}
+
+TEST_CASE("commits: ATOLL.CONFLICTS stands between commands on keys, they commit together", "[region]") {
+  CommitWorld world;
+  const Words list{"ATOLL.CONFLICTS"}, read{"GET", "a"}, write{"INCR", "a"};
+  const Bytes none = "*2\r\n$1\r\n0\r\n*0\r\n", one = "$1\r\n1\r\n";
+  Bytes order;
+  world.client.on_request = [&order](const Request& request) {
+    const char kind = request.op == region::Op::conflicts ? 'L' : 'T';
+    if (kind == 'T' || !order.ends_with(kind)) order += kind;
+  };
+  CHECK(world.exec(world.client, {write, list, read}) == "*3\r\n:1\r\n" + none + one);
+  CHECK(std::exchange(order, {}) == "TL");
+  CHECK(world.exec(world.client, {read, list, write}) == "*3\r\n" + one + none + ":2\r\n");
+  CHECK(order == "LT");
 }
 
 TEST_CASE("commits: a job follows a flush, the flush spares what a worker makes of the job", "[region]") {
@@ -304,6 +319,25 @@ TEST_CASE("commits: only reads precede a listing, they may compute keys", "[regi
   const Words reader{"EVAL_RO", "return redis.call('get', KEYS[1] .. 'c')", "1", "{g}k"};
   CHECK(world.exec(world.client, {reader, {"DBSIZE"}, {"SET", "{g}x", "1"}, {"DBSIZE"}}) ==
         "*4\r\n$1\r\nv\r\n:2\r\n+OK\r\n:3\r\n");
+  CHECK(world.exec(world.client, {{"FLUSHDB"}, reader, {"DBSIZE"}, {"SET", "{g}x", "1"}}) ==
+        "*4\r\n+OK\r\n$-1\r\n:0\r\n+OK\r\n");
+}
+
+TEST_CASE("commits: hundreds of listings precede hundreds of writes, the transaction runs (G14)",
+          "[region]") {
+  constexpr int kEach = 400;
+  static_assert(size_t{kEach - 1} * kEach > resp::kPassedGroupsMax);
+  CommitWorld world;
+  Commands commands{{"GET", "{g}0"}};
+  Bytes listed, written;
+  commands.insert(commands.end(), kEach, {"DBSIZE"});
+  for (int i = 0; i < kEach; ++i) {
+    commands.push_back({"SET", "{g}" + std::to_string(i), "v"});
+    listed += ":1\r\n";
+    written += "+OK\r\n";
+  }
+  commands.push_back({"DBSIZE"});
+  CHECK(world.exec(world.client, commands) == "*802\r\n$-1\r\n" + listed + written + ":401\r\n");
 }
 
 TEST_CASE("commits: a quorum is lowered ahead of a commit, earlier commands keep theirs", "[region]") {
@@ -316,16 +350,14 @@ TEST_CASE("commits: a quorum is lowered ahead of a commit, earlier commands keep
   world.client.on_request = [&](const Request& request) {
     if (request.key.bytes() == "a") quorums.push_back(request.w);
   };
-  world.exec(world.client, {{"SET", "a", "1"},
-                            {"ATOLL.QUORUM", "2", "2"},
-                            {"DBSIZE"},
-                            {"ATOLL.CONFLICTS"},
-                            {"EVAL", "return 1", "1", "b"}});
+  world.exec(world.client,
+             {{"SET", "a", "1"}, {"ATOLL.QUORUM", "2", "2"}, {"DBSIZE"}, {"EVAL", "return 1", "1", "a"}});
   REQUIRE(!quorums.empty());
   CHECK(quorums.back() == 3);
 }
 
-TEST_CASE("commits: a watched key changes during a barrier, the connection keeps its database", "[region]") {
+TEST_CASE("commits: a watched key changes during ATOLL.CONFLICTS, the connection keeps its database",
+          "[region]") {
   CommitWorld world;
   world.ask(world.client, {"WATCH", "watched"});
   bool has_changed = false;

@@ -298,11 +298,9 @@ TEST_CASE("lone commands: large reads queue up during a split transaction, none 
     world.run_for(Duration::micros(20));
     for (RedisClient* reader : readers) reader->pump();
   }
-  writer.on_request = [&](const region::Request& request) {
-    if (region::is_transaction(request.op) && has_flag(request, region::TransactionFlag::continues))
-      world.run_for(Duration::millis(200));
-  };
-  world.exec(writer, {{"SADD", "k", "passing"}, {"ATOLL.CONTEXT", "k"}, {"SREM", "k", "passing"}});
+  CHECK(world.call(world.other, part_of_split({"SADD", "k", "passing"}, true)).values == Words{":1\r\n"});
+  world.run_for(Duration::millis(200));
+  CHECK(world.call(world.other, part_of_split({"SREM", "k", "passing"}, false)).values == Words{":1\r\n"});
   for (RedisClient* reader : readers) CHECK(world.reply(*reader).substr(0, 8) == "*12000\r\n");
 }
 

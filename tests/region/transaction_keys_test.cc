@@ -64,7 +64,6 @@ TEST_CASE("transactions: a command on several keys stands among others, each key
   count_updates(client, updates);
   CHECK(world.exec(client, commands) == reply);
   CHECK(updates == std::map<Bytes, int>{{"a", 1}, {"b", 1}});
-  CHECK(client.splits.empty());
 }
 
 TEST_CASE("transactions: a set is copied and deleted while both regions add to it, no member is lost",
@@ -244,17 +243,6 @@ TEST_CASE("transactions: a move cannot share an update, nothing is done", "[regi
   CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
 }
 
-TEST_CASE("transactions: a move in a later segment cannot share an update, each reply is true", "[region]") {
-  TransactionWorld world;
-  RedisClient& client = world.connect(world.other);
-  const Words first{"INCR", "c"}, barrier{"ATOLL.CONFLICTS"}, add{"SADD", "a", "x"},
-      context{"ATOLL.CONTEXT", "a"}, move{"SMOVE", "a", "b", "x"};
-  CHECK_THAT(world.exec(client, {first, barrier, add, context, move}),
-             Catch::Matches("\\*5\r\n:1\r\n\\*2\r\n\\$1\r\n0\r\n\\*0\r\n(-NOTOFFERED [^\r]*\r\n){3}"));
-  CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
-  CHECK(world.ask(client, {"EXISTS", "c"}) == ":1\r\n");
-}
-
 TEST_CASE("transactions: a copy of the first request arrives late, the draft loses no command", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
@@ -311,46 +299,73 @@ TEST_CASE("transactions: a later command combines keys beside a node of version 
         "*3\r\n+OK\r\n+OK\r\n:1\r\n");
 }
 
-TEST_CASE("transactions: a context is read between two writes, no other client gets in between", "[region]") {
-  TransactionWorld world;
+TEST_CASE("transactions: a context is read behind writes, no other client gets in between (G14)",
+          "[region]") {
+  TransactionWorld world(WorldOptions{.regions = 1, .partitions = 1, .by_slots = true});
   RedisClient &client = world.connect(world.other), &rival = world.connect(world.coordinator);
-  const Commands commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"APPEND", "a", "w"}};
-  const Words intruder = GENERATE(Words{"GET", "a"}, Words{"GETDEL", "a"});
   const bool hold_ends = GENERATE(false, true);
-  bool has_intruded = false;
+  // The transaction only reads the key "{g}c".
+  const Bytes contested = GENERATE("{g}a", "{g}c");
+  world.ask(rival, {"SET", "{g}c", "old"});
+  Bytes rest;
   client.on_request = [&](const region::Request& request) {
-    if (!has_flag(request, region::TransactionFlag::continues) || std::exchange(has_intruded, true)) return;
-    rival.send(intruder);
-    rival.pump();
-    world.run_for(Duration::millis(hold_ends ? 3'000 : 100));
+    if (!has_flag(request, region::TransactionFlag::continues)) return;
+    rest += request.value;
+    rival.send({"SET", contested, "rival"});
+    CHECK(world.run_until([&] { return rival.pump(); }, Duration::millis(hold_ends ? 4'000 : 100)) ==
+          hold_ends);
   };
-  const Bytes reply = world.exec(client, commands);
-  CHECK(world.reply(rival) == (hold_ends ? "$1\r\nv\r\n" : "$2\r\nvw\r\n"));
-  CHECK_THAT(reply,
-             Catch::Contains(hold_ends ? "+OK\r\n-BUSY the transaction has lost its hold" : "\r\n:2\r\n"));
-  CHECK(client.splits == (hold_ends ? "" : "atoll.context"));
+  const Bytes reply = world.exec(
+      client,
+      {{"SET", "{g}a", "v"}, {"ATOLL.SIBLINGS", "{g}a"}, {"ATOLL.SIBLINGS", "{g}c"}, {"INCR", "{g}b"}});
+  CHECK(rest == resp::encode({"ATOLL.SIBLINGS", "{g}a"}) + resp::encode({"ATOLL.SIBLINGS", "{g}c"}));
+  CHECK_THAT(reply, Catch::StartsWith("*4\r\n+OK\r\n") && Catch::EndsWith("\r\n:1\r\n") &&
+                        !Catch::Contains("rival"));
+  if (hold_ends)
+    CHECK_THAT(reply, Catch::Contains("+OK\r\n-UNKNOWN the command was carried out"));
+  else
+    CHECK_THAT(reply, Catch::Contains("$1\r\nv\r\n") && Catch::Contains("$3\r\nold\r\n"));
+  CHECK(world.reply(rival) == "+OK\r\n");
 }
 
-TEST_CASE(
-    "transactions: a key's commands are split, the reads of another transaction's combining commands wait",
-    "[region]") {
+TEST_CASE("transactions: HELLO runs late but precedes a write and its context, both reply in RESP3 (G14)",
+          "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
+  const Bytes reply = world.exec(
+      client, {{"SELECT", "1"}, {"HELLO", "3"}, {"GET", "a"}, {"SET", "a", "v"}, {"ATOLL.SIBLINGS", "a"}});
+  CHECK_THAT(reply, Catch::StartsWith("*5\r\n+OK\r\n%") && Catch::Contains("\r\n_\r\n+OK\r\n%"));
+}
+
+TEST_CASE("transactions: commands on siblings need two updates, nothing is done", "[region]") {
+  TransactionWorld world(WorldOptions{.regions = 1, .partitions = 1, .by_slots = true});
+  RedisClient& client = world.connect(world.other);
+  world.ask(client, {"SET", "{g}a", "old"});
+  const Words set{"SET", "{g}a", "v"}, context{"ATOLL.CONTEXT", "{g}a"},
+      resolve{"ATOLL.SET", "{g}a", "w", context_of(world, "{g}a")};
+  const Words script{"EVAL", "return redis.call('del', '{g}a')", "1", "{g}b"};
+  for (const Commands& commands :
+       {Commands{set, context, {"APPEND", "{g}a", "w"}}, Commands{set, context, {"DEL", "{g}b", "{g}a"}},
+        Commands{set, context, script}, Commands{set, resolve}, Commands{set, resolve, context}}) {
+    CHECK_THAT(world.exec(client, commands),
+               Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED a command on siblings"));
+    CHECK(world.ask(client, {"GET", "{g}a"}) == "$3\r\nold\r\n");
+  }
+}
+
+TEST_CASE("transactions: an older node splits a key's commands, even reads that pass locks wait (G14)",
+          "[region]") {
+  TransactionWorld world;
   region::Request read;
   read.op = region::Op::get;
   read.key = Key("a");
   read.passes_holds = true;
-  std::optional<uint64_t> sent;
-  client.on_request = [&](const region::Request& request) {
-    if (!has_flag(request, region::TransactionFlag::continues) || sent) return;
-    sent = world.send(world.coordinator, region::Request(read), "cli2000");
-    world.run_for(Duration::millis(100));
-  };
-  CHECK_THAT(world.exec(client, {{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"APPEND", "a", "w"}}),
-             Catch::EndsWith("\r\n:2\r\n"));
+  CHECK(world.call(world.other, part_of_split({"SET", "a", "v"}, true)).values == Words{"+OK\r\n"});
+  const uint64_t sent = world.send(world.coordinator, std::move(read), "cli2000");
   world.run_for(Duration::millis(100));
-  REQUIRE(sent);
-  const auto response = world.response(*sent);
+  CHECK(world.call(world.other, part_of_split({"APPEND", "a", "w"}, false)).values == Words{":2\r\n"});
+  world.run_for(Duration::millis(100));
+  const auto response = world.response(sent);
   REQUIRE(response);
   CHECK(response->value == "vw");
 }
@@ -358,8 +373,9 @@ TEST_CASE(
 TEST_CASE("transactions: commands cannot be one update and a key is watched, nothing is done", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
-  const Commands commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"EXPIRE", "a", "60"}};
-  world.ask(client, {"WATCH", "a", "b"});
+  const Commands commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}};
+  const Bytes watched = GENERATE("a", "b");
+  world.ask(client, {"WATCH", "a", watched});
   CHECK_THAT(world.exec(client, commands), Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED"));
   world.ask(client, {"WATCH", "a"});
   CHECK(world.exec(client, {{"DEL", "a"}}) == "*1\r\n:0\r\n");  // The locks have been released.
@@ -410,7 +426,6 @@ TEST_CASE("transactions: a command on all keys stands between a key's commands, 
   };
   CHECK(world.exec(client, commands) == "*" + std::to_string(commands.size()) + "\r\n" + reply);
   CHECK(requests == 1);
-  CHECK(client.splits.empty());
 }
 
 TEST_CASE("transactions: the disks are full, a member is not moved away without being added", "[region]") {
@@ -425,7 +440,7 @@ TEST_CASE("transactions: the disks are full, a member is not moved away without 
   CHECK(world.ask(client, {"SCARD", "a"}) == ":1\r\n");
 }
 
-TEST_CASE("transactions: a set with context is followed by a TTL, both are one update unless siblings stay",
+TEST_CASE("transactions: a set with context is followed by a TTL, both are refused if siblings stay",
           "[region]") {
   TransactionWorld world(2);
   RedisClient &client = world.connect(world.other), &far = world.connect(world.node(1, 0));
@@ -445,19 +460,17 @@ TEST_CASE("transactions: a set with context is followed by a TTL, both are one u
   REQUIRE(world.run_until([&] { return world.converged(); }));
   const bool names_both = GENERATE(false, true);
   const Bytes context = names_both ? context_of(world, "k", field) : of_one;
-  CHECK(world
-            .exec(client, {with_field({"ATOLL.SIBLINGS", "k"}),
-                           with_field({"ATOLL.SET", "k", "new", context}),
-                           {"EXPIRE", "k", "60"}})
-            .ends_with("+OK\r\n:1\r\n"));
-  CHECK(client.splits == (names_both ? "" : "atoll.set"));
+  CHECK_THAT(world.exec(client, {with_field({"ATOLL.SIBLINGS", "k"}),
+                                 with_field({"ATOLL.SET", "k", "new", context}),
+                                 {"EXPIRE", "k", "60"}}),
+             Catch::Contains(names_both ? "+OK\r\n:1\r\n" : "-EXECABORT nothing was done: NOTOFFERED"));
   REQUIRE(world.run_until([&] { return world.converged(); }));
   const Bytes siblings = world.ask(far, with_field({"ATOLL.SIBLINGS", "k"}));
-  CHECK(siblings.find("new") != Bytes::npos);
-  CHECK(siblings.find("near") == Bytes::npos);
+  CHECK((siblings.find("new") != Bytes::npos) == names_both);
+  CHECK((siblings.find("near") == Bytes::npos) == names_both);
   CHECK((siblings.find("far") == Bytes::npos) == names_both);
   world.run_for(Duration::seconds(60));
-  CHECK(world.ask(far, {"EXISTS", "k"}) == ":0\r\n");
+  CHECK(world.ask(far, {"EXISTS", "k"}) == (names_both ? ":0\r\n" : ":1\r\n"));
 }
 
 }  // namespace atolldb::testing

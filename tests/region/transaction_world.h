@@ -19,6 +19,15 @@ using Words = std::vector<Bytes>;
 using Commands = std::vector<Words>;
 inline constexpr const char* kNullReply = "*-1\r\n";
 
+// Returns one of the two requests in which a node of version 0.6 sends a key's commands as two updates.
+inline region::Request part_of_split(const Words& command, bool is_first) {
+  region::Request part{.op = region::Op::transaction, .key = Key(command.at(1)), .args = {"", "the name"}};
+  part.value = resp::encode(command);
+  part.passes_holds = !is_first;
+  set_flag(part, is_first ? region::TransactionFlag::goes_on : region::TransactionFlag::continues);
+  return part;
+}
+
 // A Redis connection to a node of the world.
 class RedisClient {
  public:
@@ -27,7 +36,6 @@ class RedisClient {
     node_.wall_us = [this] { return static_cast<uint64_t>(world_.now().ns / 1000); };
     node_.placement = world.topology().placement;
     node_.takes_transactions = node_.commits_across_groups = node_.has_wide_updates = [] { return true; };
-    node_.note_split = [this](const char* command) { splits += command; };
   }
 
   void send(const Words& words) { connection_.receive(resp::encode(words), asked_); }
@@ -72,7 +80,6 @@ class RedisClient {
   resp::Node& node() { return node_; }
   Bytes take_reply() { return std::exchange(reply_, {}); }
 
-  Bytes splits;  // The names of the commands that have split a key's commands.
   std::function<void(const region::Request&)> on_request = [](const region::Request&) {};
 
  private:

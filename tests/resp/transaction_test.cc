@@ -326,22 +326,32 @@ TEST_CASE("RESP transaction: commands are grouped by key, and all written groups
   CHECK(at.get().idle());
 }
 
-TEST_CASE("RESP transaction: a command would split a key's commands, nothing is done", "[resp]") {
+TEST_CASE("RESP transaction: a command would split the commit, nothing is done", "[resp]") {
   using Commands = std::vector<std::vector<Bytes>>;
   const auto [between, name] = GENERATE(table<Commands, Bytes>({
       {{{"ATOLL.CONFLICTS"}}, "atoll.conflicts"},
-      {{{"EVALSHA", Bytes(40, '0'), "1", "a"}, {"SCRIPT", "FLUSH"}, {"EVAL", "return 1", "1", "a"}},
+      {{{"ATOLL.CONFLICTS", "DROP", "id"}}, "atoll.conflicts"},
+      {{{"EVALSHA", Bytes(40, '0'), "1", "a"}, {"SCRIPT", "FLUSH"}, {"EVALSHA", Bytes(40, '0'), "1", "b"}},
        "script"},
   }));
   Commands commands{{"SET", "first", "1"}, {"GET", "a"}};
   commands.insert(commands.end(), between.begin(), between.end());
-  commands.push_back({"DEL", "a"});
+  const Bytes deleted = GENERATE("a", "b");
+  commands.push_back({"DEL", deleted});
   Groups at;
   at.queue(commands);
   at.send({"EXEC"});
   CHECK(at.asked.empty());
   CHECK(at.output().starts_with("-EXECABORT nothing was done: NOTOFFERED found '" + name + "' between"));
   CHECK(at.get().idle());
+}
+
+TEST_CASE("RESP transaction: a conflict is settled between two reads, nothing is done", "[resp]") {
+  Groups at;
+  at.queue({{"GET", "a"}, {"ATOLL.CONFLICTS", "RESTORE", "id"}, {"GET", "b"}});
+  at.send({"EXEC"});
+  CHECK(at.asked.empty());
+  CHECK(at.output().starts_with("-EXECABORT nothing was done: NOTOFFERED found 'atoll.conflicts' between"));
 }
 
 TEST_CASE("RESP transaction: many commands on all keys pass many groups, refused at once (G9)",

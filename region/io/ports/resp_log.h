@@ -22,7 +22,7 @@ struct RespLog {
 
   EventLog& events;
   const std::string node;
-  wan::LogLimit refused{}, ended{}, wrong_password{}, forbidden{}, subscriber{}, split_transaction{};
+  wan::LogLimit refused{}, ended{}, wrong_password{}, forbidden{}, subscriber{};
   wan::LogLimit anonymous{Duration::seconds(60)};
 };
 

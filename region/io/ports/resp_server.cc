@@ -56,10 +56,6 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
   node_.note_refused = [this](const resp::Session& session, BytesView command, const resp::Denial& denial) {
     note_refused(session, command, denial);
   };
-  node_.note_split = [this](const char* command) {
-    log_.write(log_.split_transaction, now_, "transaction is not atomic on one key",
-               [&] { return std::string(" command=") + command; });
-  };
   node_.sign_in = [this](const resp::Session& session, BytesView user, BytesView password) {
     return sign_in(session, user, password);
   };

@@ -181,8 +181,6 @@ struct Node {
   // Reports that a command was refused because its user lacks a right.
   std::function<void(const Session&, BytesView command, const Denial&)> note_refused =
       [](const Session&, BytesView, const Denial&) {};
-  // Reports that `command` has split a transaction's commands on one key into several updates.
-  std::function<void(const char* command)> note_split = [](const char*) {};
   // Records a flush in the audit trail.
   std::function<void(const region::Access&, const Session&, const std::string& text)> note_flush;
   // These members encode and decode session tokens (docs/internals/formats/token.md).

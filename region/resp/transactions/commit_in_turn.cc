@@ -4,11 +4,9 @@
 #include <numeric>
 #include <optional>
 #include <set>
-#include <span>
 #include <utility>
 
 #include "region/request/refusals.h"
-#include "region/resp/transactions/commit_settings.h"
 #include "region/resp/transactions/key_commands.h"
 
 namespace atolldb::resp {
@@ -112,27 +110,6 @@ std::vector<Step> steps_in_turn(const TransactionPlan& plan, const Step& step) {
   for (const size_t index : order_of_commits(plan, step))
     steps.push_back({.kind = Step::Kind::group, .groups = {step.groups[index]}, .settings = step.settings});
   return steps;
-}
-
-std::vector<Step> steps_for_siblings(const TransactionPlan& plan, const Step& step) {
-  if (step.checks_watches) return {};
-  if (step.combining.empty()) return steps_in_turn(plan, step);
-  const auto chooses_protocol = [&plan](uint32_t index) {
-    return protocol_chosen_by(plan.commands()[index]).has_value();
-  };
-  if (std::ranges::any_of(step.combining, chooses_protocol)) return {};
-  Step combined = step, rest{.kind = Step::Kind::groups, .settings = step.settings};
-  for (GroupCommands& group : combined.groups) {
-    auto later = group.pieces.end();
-    while (later != group.pieces.begin() && std::prev(later)->combined_keys == 0) --later;
-    if (later != group.pieces.end()) rest.groups.emplace_back(group).pieces.assign(later, group.pieces.end());
-    for (const Piece& piece : std::span(later, group.pieces.end()))
-      if (const Command* command = plan.commands()[piece.command].command; is_atolls_own(*command))
-        rest.split_by = command;
-    group.pieces.erase(later, group.pieces.end());
-  }
-  if (rest.split_by == nullptr) return {};
-  return {std::move(combined), std::move(rest)};
 }
 
 }  // namespace atolldb::resp

@@ -1,6 +1,6 @@
 #pragma once
 // Commits the groups of a transaction one after the other. This serves only a cluster that is being upgraded,
-// whose older nodes cannot prepare updates, and commands on siblings that need several updates.
+// whose older nodes cannot prepare updates.
 //
 // A failure can stop such a transaction between two groups. Destinations therefore commit before the sources
 // of their data, and jobs before their queue entries.
@@ -15,8 +15,5 @@ namespace atolldb::resp {
 Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step& step, LockedGroups& locked);
 // Returns a step for each group, which needs no lock. Requires: the step neither combines nor watches keys.
 std::vector<Step> steps_in_turn(const TransactionPlan& plan, const Step& step);
-// Splits a step whose commands on siblings need several updates. Each group's commands up to its last one
-// that combines keys still commit together. Returns no steps if the step cannot be split.
-std::vector<Step> steps_for_siblings(const TransactionPlan& plan, const Step& step);
 
 }  // namespace atolldb::resp

@@ -7,6 +7,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/protocol/script_digest.h"
 #include "region/resp/transactions/commit_in_turn.h"
 #include "region/resp/transactions/failed_writes.h"
 #include "region/resp/transactions/left_out.h"
@@ -19,8 +20,8 @@ constexpr const char* kWrongReplies = "the key's coordinator has not sent one re
 constexpr const char* kNoRoomForReplies =
     "replies that wait for earlier ones fill this node's memory for them; read less in one transaction";
 constexpr const char* kNeedsOneUpdate =
-    "a command on siblings cannot share one update with the key's other writes, which WATCH and commands on "
-    "several groups require; send it outside the transaction";
+    "a command on siblings cannot share one update with the key's other writes; send ATOLL.SET, "
+    "ATOLL.SIBLINGS or ATOLL.CONTEXT outside the transaction";
 constexpr const char* kChangedDuringFlush =
     "a watched key has changed while the transaction was flushing; its commands on keys have had no effect";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
@@ -35,6 +36,15 @@ constexpr int kLoneAttemptsMax = 12;
 // Returns false for commands that are safe to repeat. EXEC may still reply with null after such commands.
 bool may_change_something(const Command& command) {
   return command.has(Command::kWrite) || !command.has(Command::kReadOnly | Command::kRepeatable);
+}
+
+bool needs_several_updates(const region::Response& response) {
+  return response.code == Errc::refused && response.message == region::kNeedsSeveralUpdates;
+}
+
+Failure failure_of_commit(const region::Response& response) {
+  return needs_several_updates(response) ? Failure(ErrorCode::not_offered, kNeedsOneUpdate)
+                                         : Failure(response);
 }
 
 bool may_pass_next_time(const LockedGroups& locked) {
@@ -161,7 +171,6 @@ const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
   steps_.pop_front();
   is_running_ = true;
   if (running_.is_early && !before_early_steps_) before_early_steps_.emplace(*session_);
-  if (running_.split_by != nullptr) node_.note_split(running_.split_by->name);
   if (running_.kind != Step::Kind::command) return nullptr;
   if (session_ != nullptr && !settings_at_exec_ && changes_settings(plan_.commands()[running_.command]))
     settings_at_exec_.emplace(*session_);
@@ -184,7 +193,7 @@ Routine Execution::routine(Conversation& conversation) {
   return with_strictest_settings(conversation, node_, plan_, running_, initial, std::move(commit));
 }
 
-// A barrier may precede the check of the watched keys, so it must not rule out the null reply.
+// ATOLL.CONFLICTS may precede the check of the watched keys, so it must not rule out the null reply.
 void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& check) {
   if (running_.kind == Step::Kind::command) {
     const QueuedCommand& queued = transaction_->commands()[running_.command];
@@ -195,6 +204,7 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
     else
       note_reply(reply, changes, check, of_script);
     if (of_script) messages_.take_from_script(running_.command, reply);
+    if (running_.spares_later_scripts) cache_scripts_behind(running_.command);
     replies_.set({running_.command}, std::move(reply));
   }
   if (running_.checks_watches) has_checked_watches_ = std::ranges::none_of(steps_, &Step::checks_watches);
@@ -205,6 +215,15 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
   if (!watch_failed_ && !is_stopped()) return;
   if (!std::exchange(has_skipped_, true)) skip_steps();
   if (watch_failed_) messages_.take();
+}
+
+// A SCRIPT FLUSH that has waited for the commit must not remove the sources of the EVAL commands behind it.
+void Execution::cache_scripts_behind(uint32_t flush) const {
+  for (const QueuedCommand& later : std::span(plan_.commands()).subspan(flush + 1)) {
+    if (flushes_scripts(later)) return;
+    if (later.command->has(Command::kScript) && !later.command->has(Command::kByDigest))
+      node_.scripts->add(script_digest(later.words[1]), later.words[1]);
+  }
 }
 
 bool Execution::has_lost_writes() const {
@@ -303,8 +322,6 @@ bool Execution::write_lone_reply(Output& output) {
 
 // -- One group
 
-// The parts of a split group lock its keys against all other clients. The parts can fail separately, so a
-// transaction that watches keys is refused instead.
 Routine Execution::run_group(Conversation& c) {
   using region::TransactionFlag;
   const GroupCommands& group = running_.groups.front();
@@ -313,32 +330,39 @@ Routine Execution::run_group(Conversation& c) {
   GroupReplies replies(call_of_group(plan_, group, name_), group, plan_, *node_.statistics, replies_,
                        messages_);
   region::Request request = replies.next_request();
-  region::arg::Resp3::set(request, c.reply.protocol() == Protocol::resp3);
+  region::arg::Resp3::set(request, running_.protocol.value_or(c.reply.protocol()) == Protocol::resp3);
   set_flag(request, TransactionFlag::replies_later, replies_must_wait(group));
-  set_flag(request, TransactionFlag::goes_on, group.is_continued);
-  set_flag(request, TransactionFlag::continues, group.continues);
-  request.passes_holds = group.continues;
-  open_to_group(request, plan_, group, rights_);
+  const bool goes_on = running_.part == Step::Part::update;
+  request.passes_holds = running_.part == Step::Part::sibling_reads;
+  set_flag(request, TransactionFlag::goes_on, goes_on);
+  set_flag(request, TransactionFlag::continues, request.passes_holds);
+  open_to_group(request, plan_, goes_on ? locked_group_ : group, rights_);
   add_scripts(request, plan_, group.pieces, node_, grant_);
   if (running_.checks_watches) plan_.add_watches(request, group.key);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request)))
     co_return fail_group(replies, Failure(ErrorCode::busy, kNoRoomForCommands));
   region::Response response = co_await c.ask(std::move(request));
-  const bool is_refused = response.outcome == region::Outcome::rejected && response.code == Errc::refused;
-  if (is_refused && group.pieces.size() > 1 && !region::is_own(group.key)) {
-    if (!watched_.tokens.empty()) co_return fail_group(replies, {ErrorCode::not_offered, kNeedsOneUpdate});
-    if (name_.empty()) name_ = random_place(c.random);
-    const std::vector<Step> parts = plan_.parts_of(running_);
-    steps_.insert(steps_.begin(), parts.begin(), parts.end());
-  } else if (response.outcome != region::Outcome::done) {
-    fail_group(replies, Failure(response));
+  if (response.outcome != region::Outcome::done) {
+    if (!needs_several_updates(response) || !postpone_sibling_reads(c.random))
+      fail_group(replies, failure_of_commit(response));
   } else if (!response.found && running_.checks_watches) {
     watch_failed_ = !has_changed_;
     if (has_changed_) fail_group(replies, {ErrorCode::busy, kChangedDuringFlush});
   } else if (!group.pieces.empty()) {
     take_replies(std::move(replies), std::move(response));
   }
+}
+
+// Replaces the running step by its update and its reads of siblings. Returns false if that is impossible. An
+// update whose watch fails would leave the keys locked, so a step that checks watches is not replaced.
+bool Execution::postpone_sibling_reads(Prng& random) {
+  if (running_.part != Step::Part::whole || running_.checks_watches) return false;
+  const std::vector<Step> parts = plan_.postpone_sibling_reads(running_);
+  steps_.insert(steps_.begin(), parts.begin(), parts.end());
+  locked_group_ = running_.groups.front();
+  name_ = random_place(random);
+  return !parts.empty();
 }
 
 void Execution::take_replies(GroupReplies&& replies, Response&& response) {
@@ -349,8 +373,11 @@ void Execution::take_replies(GroupReplies&& replies, Response&& response) {
   end_portion(std::move(replies));
 }
 
-// Gives the error to each command of the group, and stops the execution.
-void Execution::fail_group(GroupReplies& replies, const Failure& error) {
+// Gives the error to each command of the group, and stops the execution. Postponed reads follow the update,
+// so their error must not invite the client to repeat the transaction.
+void Execution::fail_group(GroupReplies& replies, const Failure& why) {
+  const Failure error =
+      running_.part == Step::Part::sibling_reads ? Failure(ErrorCode::unknown, kReplyLost + why.text) : why;
   stop(error);
   if (error.code == ErrorCode::unknown || error.code == ErrorCode::unreplicated) note_done(true);
   replies.fail(error, !plan_.is_lone() || !has_failed_without_effect());
@@ -409,12 +436,11 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
   c.renewals = nullptr;
 }
 
-// Commands on siblings that need several updates are no refusal, because the commit will split them.
 Routine Execution::run_trial(Conversation& c) {
   std::optional<LockedGroups> locked;
   for (Routine trial = commit_groups(c, locked, false); trial.proceed();) co_await std::suspend_always();
   watch_failed_ = locked->has_failed_watch;
-  if (locked->failure && locked->failure->code != Errc::refused) stop(Failure(*locked->failure));
+  if (locked->failure) stop(failure_of_commit(*locked->failure));
 }
 
 void Execution::end_groups(LockedGroups& locked) {
@@ -422,17 +448,7 @@ void Execution::end_groups(LockedGroups& locked) {
   if (watch_failed_) return;
   if (locked.has_failed_watch) locked.failure = region::rejected(Errc::busy, kChangedDuringFlush);
   std::optional<Failure> error;
-  const auto is_on_siblings = [](const QueuedCommand& queued) { return is_atolls_own(*queued.command); };
-  if (locked.failure && locked.failure->code == Errc::refused && locked.failed_participant == nullptr &&
-      std::ranges::any_of(plan_.commands(), is_on_siblings)) {
-    if (const std::vector<Step> steps = steps_for_siblings(plan_, running_); !steps.empty()) {
-      steps_.insert(steps_.begin(), steps.begin(), steps.end());
-      return;
-    }
-    error = Failure(ErrorCode::not_offered, kNeedsOneUpdate);
-  } else if (locked.failure) {
-    error = Failure(*locked.failure);
-  }
+  if (locked.failure) error = failure_of_commit(*locked.failure);
   for (auto& [command, reply] : locked.combined_replies) replies_.set_combined(command, std::move(reply));
   if (error) stop(*error);
   for (LockedGroups::Participant& group : locked.participants) {

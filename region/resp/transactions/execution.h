@@ -87,6 +87,7 @@ class Execution {
   bool replies_must_wait(const GroupCommands& group) const;
   void note_reply(const Output& reply, bool changes, const RefusalCheck& check, bool of_script = false);
   void note_done(bool changes);
+  void cache_scripts_behind(uint32_t flush) const;
   void stop(const Failure& why);
   Failure error_of_skipped() const;
   void skip_steps();
@@ -94,6 +95,7 @@ class Execution {
   bool write_lone_reply(Output& output);
 
   Routine run_group(Conversation& c);
+  bool postpone_sibling_reads(Prng& random);
   Routine run_groups(Conversation& c);
   Routine run_trial(Conversation& c);
   Routine commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
@@ -102,7 +104,7 @@ class Execution {
   void take_shared_replies(SharedCommits::Member& member, Session& session);
   void end_groups(LockedGroups& locked);
   void take_replies(GroupReplies&& replies, Response&& response);
-  void fail_group(GroupReplies& replies, const Failure& error);
+  void fail_group(GroupReplies& replies, const Failure& why);
   void end_portion(GroupReplies&& replies);
   Routine fetch_replies(Conversation& c);
   Routine publish_messages(Conversation& c);
@@ -122,7 +124,9 @@ class Execution {
   const Bytes rights_;  // the user's rights to keys at EXEC
   // The keys that have further replies waiting at their coordinators, by the next command that they answer.
   std::multimap<uint32_t, GroupReplies> incomplete_;
-  Bytes name_;  // The parts of a split group keep their keys locked under this name.
+  // While reads of siblings are postponed, the keys of all these commands stay locked under this name.
+  GroupCommands locked_group_;
+  Bytes name_;
   std::optional<KeyView> woken_for_;
   Session* session_ = nullptr;  // This is null for a lone command and for a shared commit.
   // This is set once a step has changed the session's settings. A null reply restores these earlier settings.

@@ -40,10 +40,11 @@ bool may_compute_keys(const QueuedCommand& queued) {
 
 bool is_walk(const QueuedCommand& queued) { return lists_keys(*queued.command) || flushes_keys(queued); }
 
-// Returns whether commands on keys must not be moved past this command without keys.
-bool is_barrier(const Command& command) {
-  return looks_at_all_keys(command) && writes_keys(command) &&
-         !command.has(Command::kAllKeys | Command::kScript);
+bool is_on_conflicts(const Command& command) { return is_atolls_own(command) && looks_at_all_keys(command); }
+
+// RESTORE and DROP take an id.
+bool settles_conflict(const QueuedCommand& queued) {
+  return queued.words.size() == 3 && (equals(queued.words[1], "restore") || equals(queued.words[1], "drop"));
 }
 
 // Returns whether the command needs a group even if it is the transaction's only command on keys. Outside a
@@ -62,23 +63,27 @@ bool takes_several_requests(const Command& command, const std::vector<BytesView>
 class Planner {
  public:
   explicit Planner(const TransactionPlan& plan)
-      : plan_(plan), commands_(plan.commands()), has_watches_left_(!plan.watched_groups().empty()) {
+      : plan_(plan), commands_(plan.commands()), has_watches_(!plan.watched_groups().empty()) {
     for (uint32_t index = 0; index < commands_.size(); ++index) {
       const Command& command = *commands_[index].command;
       selects_ = selects_ || command.control == Control::select;
-      if (writes_keys(command)) first_write_ = std::min(first_write_, index);
-      if (writes_keys(command) && !command.keys.empty()) last_write_ = index;
+      if (is_on_keys(index)) end_of_keys_ = index + 1;
+      if (writes_keys(command) && !is_on_conflicts(command)) end_of_writes_ = index + 1;
+      if (writes_keys(command) && !command.keys.empty()) {
+        first_write_ = std::min(first_write_, index);
+        last_write_ = index;
+      }
       if (!first_computing_ && computes_in_spread_database(index)) first_computing_ = index;
       if (!command.has(Command::kScript)) continue;
       first_script_ = std::min(first_script_, index);
       last_script_ = index;
-      if (command.has(Command::kByDigest)) first_digest_ = std::min(first_digest_, index);
+      if (!command.has(Command::kByDigest)) continue;
+      first_digest_ = std::min(first_digest_, index);
+      last_digest_ = index;
     }
     for (uint32_t index = 0; index < commands_.size(); ++index)
       if (!commands_[index].command->has(Command::kPublishes)) add(index);
     end_commit();
-    if (std::ranges::any_of(steps_, [](const Step& step) { return step.split_by != nullptr; }))
-      refuse_split_keys();
   }
 
   Result<std::deque<Step>> take_steps() {
@@ -87,6 +92,13 @@ class Planner {
   }
 
  private:
+  bool is_on_keys(uint32_t index) const {
+    const Command& command = *commands_[index].command;
+    if (command.keys.empty())
+      return plan_.placement().is_whole(plan_.database_of(index)) && uses_its_database(command);
+    return !command.has(Command::kPublishes);
+  }
+
   void add(uint32_t index) {
     const QueuedCommand& queued = commands_[index];
     const Command& command = *queued.command;
@@ -108,6 +120,7 @@ class Planner {
     if (keys.empty() && command.has(Command::kScript) && placement.by_slots && commands_.size() > 1)
       return add_to_group({latest_keys_.at(database), database}, {index}, writes);
     if (!keys.empty() && combines_keys(command)) return add_combining(index, keys);
+    if (is_on_conflicts(command)) return add_conflicts(index);
     if (keys.empty() || !can_be_split(queued)) return add_without_keys(index);
     for (uint32_t word = 1; word < words_.size(); word += static_cast<uint32_t>(command.key_step))
       add_to_group({words_[word], database}, {index, word}, writes);
@@ -116,38 +129,63 @@ class Planner {
   // A malformed command on keys comes here, too, because it will do nothing.
   void add_without_keys(uint32_t index) {
     const QueuedCommand& queued = commands_[index];
-    Step step{.command = index, .is_barrier = is_barrier(*queued.command)};
-    const auto writes = [this](const Step& one) { return writes_keys(*commands_[one.command].command); };
-    if (step.is_barrier &&
-        (!commit_.groups.empty() || (has_watches_left_ && std::ranges::any_of(following_, writes)))) {
-      end_commit();
-      barrier_ = queued.command;
-    }
     // A refused CONFIG SET has to keep the commit from happening, and loading a script early does no harm.
+    // Behind an EVALSHA, SCRIPT FLUSH has to wait for the commit, and so do the SCRIPT commands that follow
+    // it.
+    const bool forgets = flushes_scripts(queued);
+    const bool forgets_late = forgets && index > first_digest_;
+    if (forgets_late) postpone_script_commands(index);
     const bool serves_scripts = manages_scripts(*queued.command) && index < last_script_;
     const bool loads = serves_scripts && queued.command->has(Command::kConfigures, queued.views());
-    const bool forgets = serves_scripts && equals(queued.words[1], "flush");
-    const bool must_precede = step.is_barrier || is_config_set(queued) || forgets ||
-                              (serves_scripts && !loads && index < first_script_);
-    if (forgets && index > first_digest_)
-      refusal_ = {ErrorCode::not_offered,
-                  "found 'script' between EVALSHA and another script, which have to commit together; move "
-                  "SCRIPT FLUSH before or behind all scripts"};
-    if (must_precede && has_watches_left_ && !std::exchange(checks_watches_early_, true))
-      check_watches_early();
-    const bool is_leading = !has_watches_left_ && commit_.groups.empty();
+    const bool must_precede =
+        is_config_set(queued) || (serves_scripts && !loads && (forgets || index < first_script_));
+    if (must_precede) check_watches_early();
+    const bool is_leading = !has_watches_ && commit_.groups.empty();
     const bool precedes_computing = first_computing_ && index < *first_computing_;
     const bool precedes_writes = index < std::min(first_write_, last_write_);
-    if (step.is_barrier || (flushes_keys(queued) && is_leading))
-      std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_));
+    if (flushes_keys(queued) && is_leading)
+      run_following_first();
     else if (flushes_keys(queued) && (index < last_write_ || precedes_computing))
       put_flush_first(index);
-    else if (lists_keys(*queued.command) && (precedes_computing || (first_computing_ && precedes_writes)))
-      early_walks_end_ = index + 1;  // The other commands may then compute their keys (confine()).
+    else if (lists_keys(*queued.command) &&
+             (precedes_computing || (precedes_writes && (first_computing_ || has_listing_))))
+      early_walks_end_ = index + 1;  // The later groups then need neither confine() nor leave_out().
     // A refused commit must not leave the connection in another database.
     const bool may_precede = is_leading && following_.empty() && queued.command->control != Control::select;
-    (must_precede || loads || may_precede ? steps_ : following_).push_back(std::move(step));
+    const bool precedes = must_precede || loads || may_precede;
+    (precedes ? steps_ : following_).push_back({.command = index, .spares_later_scripts = forgets_late});
+    has_listing_ = has_listing_ || (!precedes && lists_keys(*queued.command));
+    has_writes_ = has_writes_ || (!precedes && flushes_keys(queued));
   }
+
+  void postpone_script_commands(uint32_t flush) {
+    last_script_ = std::min(last_script_, flush);
+    if (flush < last_digest_)
+      refusal_ = {
+          ErrorCode::not_offered,
+          "found 'script' between two EVALSHA commands, which have to commit together; move SCRIPT FLUSH "
+          "before or behind all scripts"};
+  }
+
+  // The command has to run on one side of the commit. If it only reads, it may pass the commit's reads.
+  void add_conflicts(uint32_t index) {
+    const bool settles = settles_conflict(commands_[index]);
+    if (!has_writes_ && commit_.groups.empty() && (!has_watches_ || index < end_of_keys_)) {
+      check_watches_early();
+      run_following_first();
+      steps_.push_back({.command = index});
+      return;
+    }
+    const bool may_follow = index >= end_of_keys_ || (!settles && index >= end_of_writes_);
+    if (!may_follow && (settles || has_writes_))
+      refusal_ = {ErrorCode::not_offered,
+                  "found 'atoll.conflicts' between commands on keys, which have to commit together; move it "
+                  "before or behind all of them"};
+    if (!may_follow) early_walks_end_ = index + 1;
+    following_.push_back({.command = index, .is_early = !may_follow});
+  }
+
+  void run_following_first() { std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_)); }
 
   // A flush behind the commit would delete what other clients write in response to the commit.
   void put_flush_first(uint32_t index) {
@@ -156,7 +194,7 @@ class Planner {
     add_watched_groups();
     Step& trial = steps_.emplace_back(commit_);
     trial.kind = Step::Kind::trial;
-    trial.checks_watches = has_watches_left_;
+    trial.checks_watches = has_watches_;
     trial.settings = settings_before(index);
     sort_by_name(trial.groups);
     for (GroupCommands& group : trial.groups) {
@@ -171,8 +209,8 @@ class Planner {
 
   bool is_early(const Step& step) const {
     const QueuedCommand& queued = commands_[step.command];
-    return step.command < early_walks_end_ &&
-           (is_walk(queued) || changes_settings(queued) || queued.command->has(Command::kSetsQuorum));
+    return step.command < early_walks_end_ && (step.is_early || is_walk(queued) || changes_settings(queued) ||
+                                               queued.command->has(Command::kSetsQuorum));
   }
 
   bool computes_in_spread_database(uint32_t index) const {
@@ -181,7 +219,7 @@ class Planner {
   }
 
   void add_watched_groups() {
-    if (has_watches_left_)
+    if (has_watches_)
       for (const auto& [name, keys] : plan_.watched_groups()) group_of(keys.front());
   }
 
@@ -207,10 +245,15 @@ class Planner {
       if (protocol_chosen_by(commands_[step.command])) commit_.combining.push_back(step.command);
     }
     std::ranges::sort(commit_.combining);
+    if (commit_.groups.size() != 1 || commit_.combining.empty() || commit_.combining.back() >= first_on_keys_)
+      return;
+    commit_.protocol = protocol_chosen_by(commands_[commit_.combining.back()]);
+    commit_.combining.clear();
   }
 
   // Keeps the next step from running if a watched key has already changed. The commit checks the keys again.
   void check_watches_early() {
+    if (!has_watches_ || std::exchange(checks_watches_early_, true)) return;
     Step& check = steps_.emplace_back(Step{.checks_watches = true});
     for (const auto& [name, keys] : plan_.watched_groups()) check.groups.push_back({keys.front()});
     check.kind = check.groups.size() > 1 ? Step::Kind::groups : Step::Kind::group;
@@ -241,6 +284,8 @@ class Planner {
     group.pieces.push_back(piece);
     group.writes = group.writes || writes;
     latest_keys_.at(key.database()) = key.bytes();
+    has_writes_ = has_writes_ || writes;
+    first_on_keys_ = std::min(first_on_keys_, piece.command);
     last_on_keys_ = piece.command;
     is_plain_ = false;
   }
@@ -249,7 +294,7 @@ class Planner {
   // transaction, because the plain command is atomic, and costs less. It would use the connection's database.
   void end_commit() {
     add_watched_groups();
-    commit_.checks_watches = std::exchange(has_watches_left_, false);
+    commit_.checks_watches = has_watches_;
     std::vector<GroupCommands>& groups = commit_.groups;
     for (GroupCommands& group : groups) pass_walks(group);
     note_settings();
@@ -257,54 +302,17 @@ class Planner {
       commit_.kind = Step::Kind::groups;
       sort_by_name(groups);
     } else if (!groups.empty() && is_plain_ && groups.front().pieces.size() == 1 && !commit_.checks_watches &&
-               !selects_ && commit_.settings.empty()) {
+               !selects_ && commit_.settings.empty() && !commit_.protocol) {
       commit_.command = groups.front().pieces.front().command;
     } else {
       commit_.kind = Step::Kind::group;
     }
-    commit_.split_by = barrier_;
     const auto late = std::stable_partition(following_.begin(), following_.end(),
                                             [this](const Step& step) { return is_early(step); });
     std::for_each(following_.begin(), late, [](Step& step) { step.is_early = true; });
     std::move(following_.begin(), late, std::back_inserter(steps_));
     if (!groups.empty()) steps_.push_back(std::move(commit_));
     std::move(late, following_.end(), std::back_inserter(steps_));
-    early_walks_end_ = 0;
-    has_trial_ = false;
-    commit_ = {};
-    following_.clear();
-    places_.clear();
-    walks_.reset();
-  }
-
-  // A barrier may separate commands on different keys, because programs that were written before groups rely
-  // on that. It must not separate the commands on one key, unless these only read the key for other keys.
-  void refuse_split_keys() {
-    struct Use {
-      const Step* barrier = nullptr;  // the last barrier before the key's first command
-      bool is_only_source = true;
-    };
-    std::unordered_map<KeyView, Use, KeyHash, KeyEqual> uses;
-    const Step* barrier = nullptr;
-    auto next = std::ranges::find_if(steps_, &Step::is_barrier);
-    for (uint32_t index = 0; index < commands_.size(); ++index) {
-      if (next != steps_.end() && next->command == index) {
-        barrier = &*next;
-        next = std::ranges::find_if(next + 1, steps_.end(), &Step::is_barrier);
-      }
-      const Command& command = *commands_[index].command;
-      const std::vector<KeyView> keys = plan_.keys_of(index);
-      for (size_t place = 0; place < keys.size(); ++place) {
-        Use& use = uses.try_emplace(keys[place], Use{barrier}).first->second;
-        use.is_only_source &= combines_keys(command) && !writes_key_at(command, place);
-        if (barrier == nullptr || use.barrier == barrier || use.is_only_source) continue;
-        refusal_ = {ErrorCode::not_offered,
-                    "found '" + Bytes(commands_[barrier->command].command->name) +
-                        "' between two commands on one key, which have to run as one update; move it "
-                        "before or behind all commands on that key"};
-        return;
-      }
-    }
   }
 
   // -- Commands on all keys
@@ -410,16 +418,19 @@ class Planner {
 
   const TransactionPlan& plan_;
   const std::vector<QueuedCommand>& commands_;
-  // These are the indexes of the first script and EVALSHA, and of the last script and write on keys.
-  uint32_t first_script_ = UINT32_MAX, first_digest_ = UINT32_MAX, last_script_ = 0, last_write_ = 0;
-  uint32_t first_write_ = UINT32_MAX;        // This write may be a flush.
-  uint32_t last_on_keys_ = 0;                // This is the latest command on keys so far.
+  // These are the indexes of the first and last script, EVALSHA and write that names keys. A SCRIPT FLUSH
+  // that waits for the commit counts as the last script.
+  uint32_t first_script_ = UINT32_MAX, first_digest_ = UINT32_MAX, first_write_ = UINT32_MAX;
+  uint32_t last_script_ = 0, last_digest_ = 0, last_write_ = 0;
+  uint32_t end_of_keys_ = 0,
+           end_of_writes_ = 0;  // No command on keys, or no write or flush, lies beyond these.
+  uint32_t first_on_keys_ = UINT32_MAX, last_on_keys_ = 0;  // These span the commit's commands so far.
   std::optional<uint32_t> first_computing_;  // the first command that may compute keys in a spread database
   bool selects_ = false, checks_watches_early_ = false;
-  bool has_watches_left_;  // The next commit checks the watched keys.
+  const bool has_watches_;
+  bool has_listing_ = false;  // `following_` has a listing.
+  bool has_writes_ = false;   // The commit has a write, or `following_` has a flush.
   std::deque<Step> steps_;
-  // These describe the commands since the last barrier that has ended a commit.
-  const Command* barrier_ = nullptr;
   Step commit_;
   std::deque<Step> following_;  // These steps run after the commit, unless is_early().
   uint32_t early_walks_end_ = 0;
@@ -470,28 +481,28 @@ std::deque<Step> TransactionPlan::steps_of_single_commands() const {
   return steps;
 }
 
-std::vector<Step> TransactionPlan::parts_of(const Step& step) const {
-  const GroupCommands& group = step.groups.front();
-  std::vector<Step> parts;
-  const Command* splitter = nullptr;
-  bool is_open = false;
-  for (const Piece& piece : group.pieces) {
-    const Command& command = *commands_[piece.command].command;
-    if (!is_open || is_atolls_own(command)) {
-      const GroupCommands part{.key = group.key,
-                               .confined_to = group.confined_to,
-                               .continues = !parts.empty(),
-                               .is_continued = true};
-      parts.push_back({.kind = Step::Kind::group, .groups = {part}, .settings = step.settings});
-    }
-    is_open = !is_atolls_own(command);
-    if (!is_open) splitter = &command;
-    GroupCommands& part = parts.back().groups.front();
-    part.pieces.push_back(piece);
-    part.writes = part.writes || writes_keys(command);
+std::vector<Step> TransactionPlan::postpone_sibling_reads(const Step& step) const {
+  std::vector<Step> parts(2, step);
+  parts[0].part = Step::Part::update;
+  parts[1].part = Step::Part::sibling_reads;
+  GroupCommands &update = parts[0].groups.front(), &reads = parts[1].groups.front();
+  update.pieces.clear();
+  reads = {.key = update.key};
+  std::set<KeyView, KeyLess> written_later;
+  bool may_write_any_later = false;
+  const std::vector<Piece>& pieces = step.groups.front().pieces;
+  for (auto piece = pieces.rbegin(); piece != pieces.rend(); ++piece) {
+    const Command& command = *commands_[piece->command].command;
+    const bool can_wait = is_atolls_own(command) && !writes_keys(command) && !may_write_any_later &&
+                          !written_later.contains(keys_of(piece->command).front());
+    (can_wait ? reads : update).pieces.push_back(*piece);
+    if (!writes_keys(command)) continue;
+    may_write_any_later |= command.keys.empty() || command.has(Command::kScript | Command::kComputesKeys);
+    for (const KeyView key : keys_of(piece->command)) written_later.insert(key);
   }
-  parts.back().groups.front().is_continued = false;
-  parts.back().split_by = splitter;
+  if (reads.pieces.empty()) return {};
+  std::ranges::reverse(update.pieces);
+  std::ranges::reverse(reads.pieces);
   return parts;
 }
 
@@ -502,6 +513,10 @@ std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece
   const auto first = command.words.begin() + piece.key_word;
   words.insert(words.end(), first, first + command.command->key_step);
   return words;
+}
+
+bool flushes_scripts(const QueuedCommand& queued) {
+  return manages_scripts(*queued.command) && queued.words.size() > 1 && equals(queued.words[1], "flush");
 }
 
 bool looks_at_all_keys(const Command& command) { return command.routine != nullptr && command.keys.empty(); }

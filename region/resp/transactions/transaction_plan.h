@@ -12,8 +12,8 @@
 // - A command on all keys leaves to the commit those keys that it would meet too early or too late
 // (left_out.h).
 // - The commit anticipates the commands that change the connection (commit_settings.h).
-// - ATOLL.CONFLICTS can write a key that it does not name. It is a *barrier*, which separates two commits.
-//   EXEC is refused if the commands on one key would span a barrier.
+// - ATOLL.CONFLICTS uses keys that it does not name. EXEC is refused unless that command can run before or
+//   after the commit.
 // - PUBLISH has no step: all messages are sent at the end (transaction_messages.h).
 
 #include <cstdint>
@@ -47,8 +47,7 @@ struct GroupCommands {
   KeyView key;  // This is any key of the group. It points into the commands' arguments or the watched keys.
   std::vector<Piece> pieces = {};
   bool writes = false;
-  std::vector<KeyView> confined_to = {};         // Unless this is empty, the commands may use no other keys.
-  bool continues = false, is_continued = false;  // A split group has earlier, or later, parts.
+  std::vector<KeyView> confined_to = {};  // Unless this is empty, the commands may use no other keys.
 };
 
 struct Step {
@@ -62,6 +61,9 @@ struct Step {
     publish,  // publishes the transaction's messages; added only during execution
   };
 
+  // See TransactionPlan::postpone_sibling_reads().
+  enum class Part : uint8_t { whole, update, sibling_reads };
+
   Kind kind = Kind::command;
   uint32_t command = 0;  // A step of the kind `command` runs the command with this index.
   // These are sorted by the names of the groups. A command that could also run as a group has that group.
@@ -70,10 +72,11 @@ struct Step {
   std::vector<uint32_t> combining = {};
   std::vector<uint32_t> settings = {};  // These later steps set the consistency of some of the commands.
   bool checks_watches = false;
-  bool is_barrier = false;
   bool is_early = false;  // The step was moved before its commit, together with a command on all keys.
-  // The command that has forced the transaction's commands on keys into several commits, or nullptr.
-  const Command* split_by = nullptr;
+  bool spares_later_scripts = false;  // The step is a SCRIPT FLUSH that has waited for the commit.
+  // If a HELLO that runs later precedes all commands of a step on one group, they reply in this protocol.
+  std::optional<Protocol> protocol = {};
+  Part part = Part::whole;
   std::vector<KeyView> left_out = {};  // The keys that this command on all keys leaves to their groups.
 };
 
@@ -94,8 +97,10 @@ class TransactionPlan {
   Result<std::deque<Step>> steps() const;
   // Makes each command a step of its own, which needs no transaction at any coordinator.
   std::deque<Step> steps_of_single_commands() const;
-  // Splits a step on one group so that each ATOLL command runs by itself.
-  std::vector<Step> parts_of(const Step& step) const;
+  // Siblings can be read only when the key's writes are stored. This divides a step on one group into its one
+  // update, and the reads of siblings that no later command can affect. The update keeps the keys locked
+  // until those reads have run. Returns no steps if the step has no such reads.
+  std::vector<Step> postpone_sibling_reads(const Step& step) const;
 
   const std::vector<QueuedCommand>& commands() const { return commands_; }
   // Returns whether this is one command outside MULTI (lone_command.h), which the statistics already count.
@@ -129,6 +134,7 @@ inline bool is_atolls_own(const Command& command) { return BytesView(command.gro
 inline bool is_config_set(const QueuedCommand& queued) {
   return queued.command->has(Command::kAdmin) && queued.command->has(Command::kConfigures, queued.views());
 }
+bool flushes_scripts(const QueuedCommand& queued);
 // Returns whether the command's result depends on keys that it does not name.
 bool looks_at_all_keys(const Command& command);
 
