@@ -40,7 +40,9 @@ bool may_compute_keys(const QueuedCommand& queued) {
 
 bool is_walk(const QueuedCommand& queued) { return lists_keys(*queued.command) || flushes_keys(queued); }
 
-bool is_on_conflicts(const Command& command) { return is_atolls_own(command) && looks_at_all_keys(command); }
+bool is_on_conflicts(const Command& command) {
+  return looks_at_all_keys(command) && writes_keys(command) && is_atolls_own(command);
+}
 
 // RESTORE and DROP take an id.
 bool settles_conflict(const QueuedCommand& queued) {
