@@ -36,7 +36,7 @@ test('cluster disasters, all combinations', python, args: [files('disasters_test
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'cleanup', 'region_kill', 'health', 'load_balancer', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
                 'slow_disk', 'events', 'slowlog', 'races', 'cache_libraries', 'cache_leftovers', 'cache_eviction', 'quiet_reports', 'weak', 'library', 'library_failover', 'guide', 'http', 'http_retries', 'dev', 'session', 'session_failover', 'redis_clients', 'resp', 'conflicts', 'overload', 'signed_in', 'encrypted', 'drill',
-                'compaction', 'whole_or_absent', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'whole_keys', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'following', 'spellings', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
+                'compaction', 'whole_or_absent', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'whole_keys', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'following', 'spellings', 'user_limits', 'supervised', 'scripts', 'transactions', 'pipelines', 'resp_bounds']
   test('cluster ' + name.replace('_', ' '), python,
     args: [files(name + '_test.py')],
     env: cluster_environment,
@@ -278,6 +278,11 @@ test('cluster link bytes, beside the last release', python, args: [files('link_b
 # This test builds the last release, as the upgrade test does.
 test('cluster folding', python, args: [files('folding_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+
+# This test compares CPU times with those of release 0.6, which it builds.
+test('cluster pipelines against 0.6', python, args: [files('pipelines_long_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
 # The referee kills nodes for a minute. The others install libraries from the npm registry.
