@@ -5,7 +5,6 @@
 
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
-#include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/protocol/script_digest.h"
 #include "region/resp/transactions/commit_in_turn.h"
@@ -209,7 +208,6 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
   }
   if (running_.checks_watches) has_checked_watches_ = std::ranges::none_of(steps_, &Step::checks_watches);
   if (watch_failed_ && settings_at_exec_) std::exchange(settings_at_exec_, {})->apply_to(*session_);
-  if (!running_.groups.empty()) before_early_steps_.reset();
   is_running_ = false;
   if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
   if (!watch_failed_ && !is_stopped()) return;

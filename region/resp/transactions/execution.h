@@ -131,7 +131,7 @@ class Execution {
   Session* session_ = nullptr;  // This is null for a lone command and for a shared commit.
   // This is set once a step has changed the session's settings. A null reply restores these earlier settings.
   std::optional<SessionSettings> settings_at_exec_;
-  std::optional<Consistency> before_early_steps_;  // The next commit anticipates its settings from here.
+  std::optional<Consistency> before_early_steps_;  // The commit anticipates its settings from here.
   int attempt_ = 1;
   bool retries_commit_;       // A commit across groups that has failed with BUSY is repeated within its step.
   bool may_share_ = true;     // Such a commit may be shared with other connections.
