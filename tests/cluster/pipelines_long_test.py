@@ -15,7 +15,8 @@ from pipelines_test import keys_named, renew, run_pipeline, store_expiring, valu
 from transactions_test import wait_for_watch
 from upgrade_test import RELEASE_0_6, build_release
 
-SIZES = (10, 100, 1000, 10_000, 50_000)
+# Release 0.6 overlaps the writes of more than 64 commands, so the middle sizes are the hardest to match.
+SIZES = (10, 100, 200, 1000, 10_000, 50_000)
 KEYS_OF_CASE_MIN = 5000  # Smaller pipelines are repeated, so that their CPU time is measurable.
 CPU_RATIO_MAX = 2
 READ_PAUSE_SECONDS = 0.02
