@@ -33,8 +33,12 @@ class CountingStage : ReplicaStage {
     for (size_t i = 0; i < 20 * kWalkedRows; ++i) set(x, "further" + std::to_string(i), "v");
     expect(walk(x, true).listed.empty(), "a large database is listed");
     for (uint32_t a = 0; a < 3; ++a) world.kill(world.machine(1, a), false);
-    for (size_t i = 0; i < 50; ++i)
-      call(x, request(Op::script, "brief" + std::to_string(i), "redis.call('SET',KEYS[1],1,'PX',500)"));
+    // The first entries of the expiry index belong to keys that do not expire.
+    const Bytes write = "redis.call('SET',KEYS[1],1,'PX',500) ";
+    for (size_t i = 0; i < 50; ++i) {
+      call(x, request(Op::script, "brief" + std::to_string(i), write));
+      if (i < 20) call(x, request(Op::script, "brief" + std::to_string(i), "redis.call('PERSIST',KEYS[1])"));
+    }
     for (int minute = 0; minute < 3; ++minute) {
       world.run_for(Duration::seconds(minute == 0 ? 15 : 60));
       expect(try_compare(x), "the keys have changed during a comparison");

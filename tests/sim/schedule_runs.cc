@@ -1,5 +1,6 @@
 #include "tests/sim/schedule_runs.h"
 
+#include <array>
 #include <map>
 #include <set>
 
@@ -259,6 +260,33 @@ void field_expires_in_script(uint64_t seed) {
   expect(read->number == 1, "a field has come back after a client saw it expired");
 }
 
+// The script has its whole group, and the key "b" expires meanwhile.
+void lasting_key_is_read(uint64_t seed) {
+  OneGroup s(seed);
+  s.call(s.x, OneGroup::program(region::Op::transaction, {"b"}, "SET b v PX 40\r\n"));
+  const auto script = s.script({"a"}, "redis.call('DBSIZE')" + OneGroup::pauses(), Duration::millis(60));
+  expect(s.get(s.y, "key") == "old" && !OneGroup::is_done(script), "a key without a TTL waits for an expiry");
+  s.finish({script});
+}
+
+// Four clients run scripts on keys that expire in them, so that some expiry is always delayed.
+void scripts_overlap_listing(uint64_t seed) {
+  OneGroup s(seed);
+  std::array<OneGroup::Answer, 4> scripts;
+  OneGroup::Answer listing;
+  for (size_t step = 0; step < 600 && !(listing && OneGroup::is_done(listing)); ++step) {
+    const size_t client = step % scripts.size();
+    if (step >= 20 * client && (!scripts[client] || OneGroup::is_done(scripts[client]))) {
+      const Bytes key = std::to_string(client);
+      s.call(s.x, OneGroup::program(region::Op::transaction, {key}, "SET " + key + " v PX 40\r\n"));
+      scripts[client] = s.script({key}, "redis.call('GET',KEYS[1])" + OneGroup::pauses(), {});
+    }
+    if (step == 100) listing = s.start(s.y, OneGroup::request(region::Op::keys, ""), {});
+    s.world.run_for(Duration::millis(10));
+  }
+  expect(OneGroup::is_done(listing), "a listing starves beside scripts whose keys expire");
+}
+
 // One of the script's keys expires every 50 ms, for longer than finish() waits.
 void keys_keep_expiring(uint64_t seed) {
   OneGroup s(seed);
@@ -384,6 +412,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: expiry", [](uint64_t seed) { further_key_expires(seed, region::Op::get); }},
       {"schedule: expiry, listing", [](uint64_t seed) { further_key_expires(seed, region::Op::keys); }},
       {"schedule: expiry, unused key", unused_key_expires},
+      {"schedule: expiry, other key", lasting_key_is_read},
+      {"schedule: expiry, many scripts", scripts_overlap_listing},
       {"schedule: expiry, field", field_expires_in_script},
       {"schedule: woken client", read_follows_push},
       {"schedule: woken client, scripts", scripts_meet_woken_client},

@@ -55,27 +55,22 @@ bool is_counted_in_vain(const crdt::Replica& data, BytesView prefix, uint8_t dat
          crdt::has_value_row(data.rows(), prefix, {}, sweep != nullptr ? sweep->cursor : BytesView());
 }
 
-// Returns whether a sample of the overdue and postponed entries has a key, in any database, that still
-// counts.
+// Returns whether the partition's expiry index is overdue, or a sample of its postponed keys still counts.
 bool has_stalled_removals(const NodeState& node, const Partition& partition, size_t& rows) {
   constexpr uint64_t kOverdueMs = 10'000;
   constexpr size_t kSampledEntries = 16;
   const uint64_t now_ms = partition.data().time();
-  bool is_stalled = false;
-  const auto sample = [&](uint64_t from_ms, uint64_t up_to_ms) {
-    std::vector<Bytes> prefixes;
-    node.held.deadlines.walk(partition.id, from_ms, up_to_ms, [&prefixes](Bytes&& prefix) {
+  if (node.held.deadlines.count_due(partition.id, now_ms - std::min(now_ms, kOverdueMs), 1) > 0) return true;
+  std::vector<Bytes> prefixes;
+  for (const uint64_t at_ms : times_of_postponed(now_ms))
+    node.held.deadlines.walk(partition.id, at_ms, at_ms, [&prefixes](Bytes&& prefix) {
       prefixes.push_back(std::move(prefix));
       return prefixes.size() < kSampledEntries;
     });
-    rows += kRowsOfCheck * prefixes.size();
-    is_stalled = is_stalled || std::ranges::any_of(prefixes, [&partition](const Bytes& prefix) {
-                   return is_counted_in_vain(partition.data(), prefix, crdt::key_in(prefix).database());
-                 });
-  };
-  sample(0, now_ms - std::min(now_ms, kOverdueMs));
-  for (const uint64_t at_ms : times_of_postponed(now_ms)) sample(at_ms, at_ms);
-  return is_stalled;
+  rows += kRowsOfCheck * prefixes.size();
+  return std::ranges::any_of(prefixes, [&partition](const Bytes& prefix) {
+    return is_counted_in_vain(partition.data(), prefix, crdt::key_in(prefix).database());
+  });
 }
 
 }  // namespace

@@ -116,7 +116,7 @@ void CommitRecords::lock(OpenRecord& entry, std::shared_ptr<KeyClaim> claim, con
   entry.claim = std::move(claim);
   entry.claim->blocks_reads = true;
   entry.claim->set_state(KeyClaim::State::prepared);
-  entry.reserved = reserved_dot_of(record_dot);
+  entry.claim->dot = entry.reserved = reserved_dot_of(record_dot);
   if (!canary("watermark_passes_prepared")) term_.reserved_dots.insert(entry.reserved);
 }
 

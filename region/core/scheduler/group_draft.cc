@@ -5,12 +5,11 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
-#include "crdt/replica/key_state.h"
-#include "crdt/rows/field_index.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/core/scheduler/next_expiry.h"
 #include "region/request/arguments.h"
 #include "region/request/list_clearing.h"
 #include "region/request/write_effects.h"
@@ -42,17 +41,6 @@ bool clears_any_list(const Request& write, crdt::Hlc stamp, crdt::Lead lead) {
   if (write.op == Op::expire && write.expiry.gives_deadline() && arg::TtlConditions::of(write) == 0)
     return expiry_time_of(write.expiry, stamp, lead) <= stamp.wall_ms();
   return write.op == Op::del;
-}
-
-// Returns when the key or one of its fields expires, after the replica's time.
-uint64_t next_expiry_of(const crdt::Replica& data, KeyView key) {
-  if (!data.dated() || !crdt::check_key(key)) return crdt::kNever;
-  const crdt::KeyState state(data, key, crdt::KeyState::to_describe);
-  if (state.type() == crdt::Type::none) return crdt::kNever;
-  if (state.type() != crdt::Type::map) return state.deadline();
-  const std::optional<uint64_t> of_fields =
-      crdt::FieldIndex(data.rows(), state.prefix()).next_after(data.time());
-  return std::min(state.deadline(), of_fields.value_or(data.time() + 1));
 }
 }  // namespace
 
@@ -218,10 +206,10 @@ uint64_t GroupDraft::passed() const {
   return std::max(passed_, latest_->draft ? latest_->draft->passed() : 0);
 }
 
-uint64_t GroupDraft::first_expiry() {
-  const auto note = [this](const Used* used) {
+uint64_t GroupDraft::first_expiry(bool of_fields) {
+  const auto note = [this, of_fields](const Used* used) {
     set_time(used->time_ms);
-    const uint64_t until_ms = next_expiry_of(stored_, used->key);
+    const uint64_t until_ms = next_expiry_of(stored_, used->key, of_fields);
     expires_ms_ = std::min(expires_ms_.value_or(crdt::kNever), until_ms);
   };
   if (!expires_ms_) note(&first_);

@@ -115,8 +115,9 @@ class GroupDraft {
   size_t further_keys() const { return further_.size(); }
   uint64_t passed() const;
 
-  // Returns the first time at which a key expires that has been used so far, or a field of such a key.
-  uint64_t first_expiry();
+  // Returns the first time at which a key expires that has been used so far, or with `of_fields` one of its
+  // fields.
+  uint64_t first_expiry(bool of_fields);
   // Visits the keys whose watches must end, but no further key twice. Requires: no savepoint is open.
   template <typename Visit>
   void take_changed(const Visit& visit) {

@@ -68,7 +68,7 @@ void KeyBatch::delay_expiry(KeyWaits::Waiter& first) {
   has_paused = true;
   KeyClaim& claim = waits_.claim_of(first);
   if (!claim.is_whole() || first.removal)
-    claim.expires_ms = batch.draft().first_expiry();
+    claim.expires_ms = batch.draft().first_expiry(!first.removal);
   else if ((!reads_key(first.request.op) || arg::HasCommitStep::of(first.request)) && stored().dated() &&
            !canary("unused_key_expires_in_draft"))
     claim.expires_ms =

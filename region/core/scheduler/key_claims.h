@@ -6,8 +6,7 @@
 // Invariants:
 // - KeyClaims lists exactly the claims whose state is not `unlisted`, and outlives all claims.
 // - A claim lies in one group, unless it is wide (placement.h). It names at most kKeysMax keys, or else
-// covers
-//   its whole scope.
+//   covers its whole scope.
 
 #include <algorithm>
 #include <optional>
@@ -61,8 +60,8 @@ class KeyClaim {
   Bytes holder;
   Dot dot;
   bool blocks_reads = false;
-  // The draft of a running or held claim has seen a key alive that may expire at this time. That expiry waits
-  // for the draft, and so do the reads that could see it.
+  // The claim's draft has seen a key alive that may expire at this time. That expiry waits until the draft's
+  // update is applied, and so do the reads that could see it.
   uint64_t expires_ms = UINT64_MAX;
   mutable bool has_met_arrival = false;  // An update from elsewhere has been offered for a prepared key.
   std::optional<Key> busy_key;  // This key was busy at the latest check, so the next check begins with it.

@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/key_fencing.h"
+#include "region/core/scheduler/next_expiry.h"
 #include "region/request/request_commit.h"
 #include "region/request/request_list.h"
 
@@ -75,16 +76,54 @@ uint64_t KeyLocks::time_of_read(const Request* read) const {
                        work_.hlc.highest().wall_ms(), partition_.stamp().wall_ms()});
 }
 
+// A claim on a whole scope knows only that some key of the partition may expire, so the key itself decides.
 bool KeyLocks::hides_keys(const KeyClaim& claim, const Request* read) const {
-  return claim.blocks_reads || (claim.expires_ms != crdt::kNever && claim.expires_ms <= time_of_read(read) &&
-                                !canary("read_passes_delayed_expiry"));
+  if (claim.blocks_reads) return true;
+  if (claim.expires_ms == crdt::kNever || canary("read_passes_delayed_expiry")) return false;
+  const uint64_t time_ms = time_of_read(read);
+  if (claim.expires_ms > time_ms) return false;
+  const bool is_of_one_key =
+      read != nullptr && info_of(read->op).site == OpSite::value && !runs_on_draft(read->op);
+  return !claim.is_whole() || !is_of_one_key || partition_.data().is_half_merged(read->key) ||
+         next_expiry_after(partition_.data(), read->key, claim.expires_ms - 1) <= time_ms;
+}
+
+bool KeyLocks::is_delaying(const KeyClaim& claim, uint64_t time_ms) const {
+  return claim.expires_ms <= time_ms &&
+         (claim.state() != KeyClaim::State::pending ||
+          (partition_.conditional.waits(claim.dot) && !canary("expiry_passes_pending_draft")));
 }
 
 bool KeyLocks::delays_expiry(uint64_t time_ms) const {
-  return claims.any([time_ms](const KeyClaim& claim) {
-    return claim.expires_ms <= time_ms &&
-           (claim.state() == KeyClaim::State::running || claim.state() == KeyClaim::State::held);
+  return claims.any([&](const KeyClaim& claim) { return is_delaying(claim, time_ms); });
+}
+
+bool KeyLocks::lists_delayed_expiry(const Request& request) const {
+  if ((request.op != Op::keys && request.op != Op::dump && request.op != Op::changes) ||
+      canary("scan_passes_delayed_expiry"))
+    return false;
+  const uint64_t time_ms = time_of_read(&request);
+  return claims.any([&](const KeyClaim& claim) {
+    return is_delaying(claim, time_ms) &&
+           (request.op != Op::keys || claim.home().database() == request.key.database());
   });
+}
+
+bool KeyLocks::has_delayed_expiry(KeyView key, const Dot& update, uint64_t at_ms) const {
+  return claims.any_on(
+      key, [&](const KeyClaim& claim) { return claim.dot == update && claim.expires_ms <= at_ms; });
+}
+
+// The listing may be waiting for a lock of the asker's own transaction.
+bool KeyLocks::yields_to_listing(const Asker& asker) const {
+  const Request& request = asker.request;
+  if (asker.ticket <= starving_ticket || passes_tickets(asker) ||
+      !(runs_script(request.op) || is_transaction(request.op)))
+    return false;
+  const BytesView id = name_of_transaction(request).substr(0, kTransactionIdBytes);
+  const auto is_own = [id](const auto& hold) { return hold.second.claim->holder.starts_with(id); };
+  return !(is_transaction(request.op) && !id.empty() && std::ranges::any_of(holds_, is_own)) &&
+         !canary("drafts_starve_listing");
 }
 
 bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const {
@@ -102,7 +141,8 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
       return !(is_simple_read || asker.is_short_read()) || request.op == Op::watch ||
              hides_keys(other, &request);
     case KeyClaim::State::held: {
-      const bool hides = hides_keys(other, &request);
+      // A read that pauses may use the key much later.
+      const bool hides = hides_keys(other, &request) || (asker.pauses && other.expires_ms != crdt::kNever);
       if (canary("open_draft_holds_nothing") && !hides) return false;
       return !is_admitted_by(request, other, hides) &&
              (!is_plain_read(request) || asks_for_member(request) || hides);
@@ -176,11 +216,12 @@ bool KeyLocks::blocks_listing(const Asker& asker) const {
   const bool is_of_one_key = has_trait(request.op, op_table::kByCursorWithoutKey) && !request.key.empty();
   return (!is_of_one_key || canary("conflicts_await_other_keys")) &&
          ((claims.has_prepared_before(asker.ticket) && !canary("scan_misses_prepared")) ||
-          (delays_expiry(time_of_read(&request)) && !canary("scan_passes_delayed_expiry")));
+          lists_delayed_expiry(request));
 }
 
 bool KeyLocks::blocks(const Asker& asker) const {
-  return blocks_listing(asker) || (members.blocks(asker.request) && !canary("held_member_is_free")) ||
+  return blocks_listing(asker) || yields_to_listing(asker) ||
+         (members.blocks(asker.request) && !canary("held_member_is_free")) ||
          is_kept(asker, asker.request.key);
 }
 
@@ -326,6 +367,16 @@ void KeyLocks::keep_until_applied(std::unique_ptr<KeyClaim> claim, const Dot& up
   claim->dot = update;
   claim->set_state(KeyClaim::State::pending);
   pending_.push_back(std::move(claim));
+}
+
+void KeyLocks::delay_expiry_until_applied(const KeyClaim& of_draft, const Dot& update) {
+  constexpr uint64_t kPendingMsMax = 60'000;  // A later expiry is not worth the copy of the claim.
+  if (of_draft.expires_ms == crdt::kNever || of_draft.expires_ms > time_of_read(nullptr) + kPendingMsMax)
+    return;
+  auto claim = std::make_unique<KeyClaim>(claims, of_draft.home(), of_draft.scope().is_wide);
+  claim->add_keys_of(of_draft);
+  claim->expires_ms = of_draft.expires_ms;
+  keep_until_applied(std::move(claim), update);
 }
 
 bool KeyLocks::erases_locked_keys(const crdt::Delta& update) const {

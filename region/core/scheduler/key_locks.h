@@ -103,8 +103,17 @@ class KeyLocks {
   bool is_in_transaction(KeyView key) const { return claims.has(key, KeyClaim::State::running); }
   bool blocks_weak_write(KeyView key) const;
   bool blocks_reads(KeyView key) const;
-  // Returns whether a draft has seen a key alive that expires by this time.
+
+  // -- Expiries that wait for drafts
+  // Returns whether an unfinished draft has seen a key alive that expires by this time.
   bool delays_expiry(uint64_t time_ms) const;
+  // Returns whether the request reads all keys of the partition, and could see such a key expire.
+  bool lists_delayed_expiry(const Request& request) const;
+  // Returns whether the update that is being applied has seen the key alive, which has expired at `at_ms`.
+  bool has_delayed_expiry(KeyView key, const Dot& update, uint64_t at_ms) const;
+  // A listing with this ticket has long waited for such drafts, so later scripts and transactions wait for
+  // it.
+  uint64_t starving_ticket = UINT64_MAX;
 
   // -- Woken clients
   // Returns whether the request has to leave the items of its keys to woken clients.
@@ -144,6 +153,8 @@ class KeyLocks {
 
   // Keeps writes away from the claim's keys while the update is pending.
   void keep_until_applied(std::unique_ptr<KeyClaim> claim, const Dot& update);
+  // Lets the update of a draft go on delaying the expiry that the draft has delayed.
+  void delay_expiry_until_applied(const KeyClaim& of_draft, const Dot& update);
   void forget_applied() {
     while (!pending_.empty() && !partition_.conditional.waits(pending_.front()->dot)) pending_.pop_front();
   }
@@ -163,7 +174,9 @@ class KeyLocks {
 
  private:
   uint64_t time_of_read(const Request* read) const;
+  bool is_delaying(const KeyClaim& claim, uint64_t time_ms) const;
   bool hides_keys(const KeyClaim& claim, const Request* read) const;
+  bool yields_to_listing(const Asker& asker) const;
   bool is_kept(const Asker& asker, const Key& key) const;
   bool is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const;
   bool must_not_begin(const Asker& asker, const Key& key) const;

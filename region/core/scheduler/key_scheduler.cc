@@ -518,6 +518,8 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     return refuse_all(committed.error());
   if (grants != nullptr) writes_.report_grants(update->dot(), *grants);
   if (has_several) keep_read_keys(all, update->dot());
+  if (const auto& claim = all.front().waiter.claim)
+    waits_.locks().delay_expiry_until_applied(*claim, update->dot());
 }
 
 bool KeyScheduler::has_read_uncommitted(const KeyWaits::Waiter& waiter) const {

@@ -90,9 +90,19 @@ void KeyWaits::return_queues(bool (*is_selected)(const Waiter& first)) {
   }
 }
 
+// Drafts that overlap in time could otherwise delay some expiry for ever.
+void KeyWaits::note_starving_listings() {
+  constexpr Duration kStarvingAfter = Duration::millis(500);
+  locks_.starving_ticket = UINT64_MAX;
+  if (locks_.claims.empty()) return;
+  for (const auto& [key, queue] : waiting_)
+    if (const Waiter& first = queue.front(); locks_.lists_delayed_expiry(first.request) &&
+                                             node_.now.monotonic - first.to.trace.arrived >= kStarvingAfter)
+      locks_.starving_ticket = std::min(locks_.starving_ticket, first.ticket);
+}
+
 void KeyWaits::expire(Errc code, const char* why, Instant due) {
-  // A transaction no longer renews a lock once it has sent the lock's last request, which may have to wait
-  // here.
+  // A transaction does not renew a lock after its last request, which may have to wait here.
   if (locks_.holds_any())
     for (const auto& [key, queue] : waiting_)
       if (const Request& first = queue.front().request;
@@ -104,6 +114,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
   const bool commits_slowly = merge_pause + node_.peers.distance() > Duration{};
   const bool serves = verdicts_.all_were_held() && !partition_.staging.is_merging();
   const bool may_extend = !waiting_.empty() && quorum_.reaches() && !is_cut_off(node_, partition_.id);
+  note_starving_listings();
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     Waiter& first = at->second.front();
     // Some waits end without an event, for example when a woken client lets its reservation expire, or when

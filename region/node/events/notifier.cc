@@ -361,7 +361,11 @@ Notifier::Merging Notifier::begin_change(Led& led, const region::Partition& part
                    has_expired || from.is_present()};
   };
   if (const auto at_ms = has_expired ? led.due.unreported(data, key, update.stamp.wall_ms()) : std::nullopt) {
-    if (extends_ttl(section.parts, *at_ms)) return begin_from(KeyAt(data, key, *at_ms - 1));
+    const region::Coordinator* coordinator = node_.peek_coordinator(partition.id);
+    const bool was_delayed =
+        coordinator != nullptr &&
+        coordinator->scheduler().waits().locks().has_delayed_expiry(key, update.dot, *at_ms);
+    if (was_delayed || extends_ttl(section.parts, *at_ms)) return begin_from(KeyAt(data, key, *at_ms - 1));
     if (claim(led, before.state, *at_ms))
       enqueue(led, update, key, pubsub::KeyEvents(pubsub::KeyEvent::expired));
   } else if (has_expired && awaits_handover(led) && !canary("rewrite_hides_expiry")) {

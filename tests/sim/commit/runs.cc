@@ -223,13 +223,13 @@ void other_region_writes_meanwhile(uint64_t seed) {
 // The prepared update replaces a hash that has expired, and whose TTL another region has extended.
 void expired_value_returns(uint64_t seed) {
   TwoPhaseStage s(seed, 2);
-  const Bytes hash = "{" + s.prepared + "}hash";
-  s.ask(s.client_at, "HSET " + hash + " f 1\nPEXPIRE " + hash + " 3000\nHSET source f 2");
+  const Bytes hash = "{" + s.prepared + "}hash", source = "{" + s.prepared + "}source";
+  s.ask(s.client_at, "HSET " + hash + " f 1\nPEXPIRE " + hash + " 3000\nHSET " + source + " f 2");
   s.run_ms(1'000);
   for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
   s.ask(3, "EXPIRE " + hash + " 3600");
   s.run_ms(3'000);
-  s.decide(s.prepare("RENAMENX source " + hash));
+  s.decide(s.prepare("RENAMENX " + source + " " + hash));
   s.run_ms(100);
   for (uint32_t link = 0; link < 9; ++link) s.world.join(link / 3, 3 + link % 3);
   s.expect_listed_conflict(hash);
@@ -301,15 +301,18 @@ void applies_follow_merges(uint64_t seed) {
   WorldOptions options = TwoPhaseStage::two_phase_options(seed, 1, false);
   options.clears.merged_at_once_max = 1;
   options.clears.merged_a_step = 2;
+  options.whole_databases = 0;
   TwoPhaseStage s(options);
   Bytes pushes, lengths;
-  for (int group = 0; group < 36; ++group) {
-    pushes += "RPUSH list" + std::to_string(group) + " a b c\n";
-    lengths += "LLEN list" + std::to_string(group) + "\n";
+  for (int list = 0; list < 96; ++list) {
+    const Bytes select = "SELECT " + std::to_string(list % kDatabases) + "\n";
+    pushes += select + "RPUSH list" + std::to_string(list) + " a b c\n";
+    lengths += select + "LLEN list" + std::to_string(list) + "\n";
   }
   s.ask(s.client_at, "MULTI\n" + pushes + "EXEC");
   const Instant committed = s.world.now();
-  expect(s.ask(s.client_at, lengths + "LLEN list0") == "3", "a read misses an acknowledged transaction");
+  expect(s.ask(s.client_at, lengths + "SELECT 0\nLLEN list0") == "3",
+         "a read misses an acknowledged transaction");
   const Duration waited = s.world.now() - committed;
   s.trace("the reads have waited for " + std::to_string(waited.as_millis()) + " ms");
   expect(waited < Duration::seconds(1), "committed updates keep their keys locked for over a second");
@@ -443,6 +446,19 @@ void ttl_ends_under_lock(uint64_t seed) {
     expect(s.ask(machine, "GET " + s.prepared) == "old", "a key has expired under a lock");
 }
 
+// The listing arrives while the draft is open, and so before the update is prepared.
+void listing_meets_expired_lock(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  s.ask(s.client_at, "PEXPIRE " + s.prepared + " 500");
+  const auto transaction =
+      s.hold_last("PERSIST " + s.prepared + "\nSET " + s.deciding + " " + Bytes(20'000, 'd'), s.prepared);
+  s.run_ms(600);
+  const auto listing = s.start(s.client_at, "KEYS prep*");
+  s.decide(transaction);
+  s.await(listing);
+  expect(listing->has_reply({s.prepared}), "a listing misses a key whose TTL a transaction removes");
+}
+
 size_t count_lock_requests(const TwoPhaseStage::Call& call) {
   return static_cast<size_t>(std::ranges::count_if(call->seen, region::stays_open));
 }
@@ -557,6 +573,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: second lock", lock_is_taken_twice},
       {"two phases: TTL", ttl_ends_while_prepared},
       {"two phases: TTL under a lock", ttl_ends_under_lock},
+      {"two phases: expired lock, listing", listing_meets_expired_lock},
       {"two phases: slow round", round_of_locks_is_slow},
       {"two phases: many groups", large_transaction_is_abandoned},
       {"two phases: one replica", [](uint64_t seed) { unguarded_record_is_superseded(seed, true); }},
