@@ -59,6 +59,28 @@ class PipelinesTest(SharedClusterTest):
         self.assertIn(None, values)
         self.assertTrue(values_of(self.client("eu-2"), keys) == values, "exactly the renewed keys remain")
 
+    def test_key_expires_during_the_script_that_deletes_it_and_only_del_is_published(self):
+        client = self.client("eu-1")
+        client.config_set("notify-keyspace-events", "Kgx")
+        self.addCleanup(client.config_set, "notify-keyspace-events", "")
+        events = self.enterContext(client.pubsub(ignore_subscribe_messages=True))
+        events.subscribe("__keyspace@0__:job")
+
+        def is_subscribed():
+            client.set("job", 1)
+            client.delete("job")
+            return events.get_message(timeout=0.1)
+
+        wait_until("events arrive", is_subscribed)
+        script = "local found = redis.call('DEL', KEYS[1]) for i = 1, 30000000 do end return found"
+        wait_until("the script finds the key", lambda: client.set("job", 1, px=50) and client.eval(script, 1, "job"))
+        client.set("job", 1)
+        client.rename("job", "{job}done")
+        names = []
+        while names[-1:] != ["rename_from"]:
+            names += [message["data"] for message in [events.get_message(timeout=1)] if message]
+        self.assertEqual(names[-3:], ["expire", "del", "rename_from"])
+
     def test_large_pipeline_needs_fewer_log_records_than_it_has_keys(self):
         keys, client = keys_named("item", 10_000), self.client("eu-1")
         before = self.total("atoll_log_records_total")

@@ -1,5 +1,6 @@
 // Transactions on several groups, from the Redis port down to the replicas (rule 108).
 
+#include "crdt/base/size_limits.h"
 #include "region/request/request_commit.h"
 #include "region/services/diagnosis/checks.h"
 #include "tests/region/transaction_world.h"
@@ -76,6 +77,30 @@ TEST_CASE("commits: transfers cross databases in both directions, each reader se
     }
   }
   CHECK(world.exec(world.client, on_both("0", "0")) == "*4\r\n+OK\r\n:40\r\n+OK\r\n:-40\r\n");
+}
+
+TEST_CASE("commits: groups share a partition, each command still has only its own group", "[region]") {
+  CommitWorld world(1);
+  world.exec(world.client, {{"RPUSH", "{t}list", "1"}, {"SET", "{t}1", "one"}});
+  const Bytes script = "redis.call('SET','{t}own',1) return redis.pcall('GET','a')";
+  CHECK_THAT(world.exec(world.client, {{"SET", "a", "new"}, {"EVAL", script, "1", "{t}list"}}),
+             Catch::Contains("CROSSSLOT"));
+  CHECK(world.exec(world.client,
+                   {{"SET", "a", "new"}, {"EVAL", "return redis.call('GET','{t}1')", "1", "{t}"}}) ==
+        "*2\r\n+OK\r\n$3\r\none\r\n");
+  // The flush runs before the commit, and spares only the keys that the transaction names.
+  CHECK_THAT(world.exec(world.client,
+                        {{"SORT", "{t}list", "GET", "{t}*", "STORE", "out"}, {"FLUSHDB"}, {"SET", "a", "1"}}),
+             Catch::StartsWith("-EXECABORT") && Catch::Contains("NOPERM"));
+}
+
+TEST_CASE("commits: the groups of a partition exceed a limit only together, the transaction runs",
+          "[region]") {
+  CommitWorld world(1);
+  const LoweredLimit lowered(SizeLimit::draft_keys, 3);
+  CHECK(world.exec(world.client, {{"MSET", "a", "1", "b", "1", "c", "1", "d", "1", "e", "1"}}) ==
+        "*1\r\n+OK\r\n");
+  CHECK(world.ask(world.rival, {"EXISTS", "a", "b", "c", "d", "e"}) == ":5\r\n");
 }
 
 TEST_CASE("commits: a watched key changes after its lock was taken, nothing is done", "[region]") {

@@ -286,7 +286,9 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
                                                      (batch.draft().further_keys() > 0 || request.key != key))
       guarded.emplace_back(request.key);
   // An election has to recognize a wide update, even if the update has only read the other groups (rule 47).
-  if (first.claim && first.claim->outsider() && !canary("read_group_has_no_section"))
+  CommitStep step = commit_step_of(first.request);
+  if (first.claim && first.claim->outsider() && step.role != CommitRole::prepare &&
+      !canary("read_group_has_no_section"))
     guarded.insert(guarded.end(), {key, *first.claim->outsider()});
   const uint64_t passed = batch.draft().passed();
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot(), std::move(guarded));
@@ -307,7 +309,7 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
   const bool yields = !update && batch.is_full() && is_batched(last.request.op);
   if (const Status fits = update ? check_cache_room(term_, *update) : ok(); !fits)
     for (const Finished& one : finished) waits_.refuse(one.waiter, fits.error());
-  else if (CommitStep step = commit_step_of(first.request); step.role != CommitRole::alone)
+  else if (step.role != CommitRole::alone)
     submit_with_record(finished.front(), std::move(step), std::move(update), batch.draft().grants());
   else
     finish(finished, std::move(update), &batch.draft().grants());

@@ -12,6 +12,7 @@
 
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
+#include "region/request/request_commit.h"
 #include "region/resp/cluster/sentinel.h"
 
 namespace atolldb::region {
@@ -356,6 +357,10 @@ void RespServer::tick(Instant now) {
         node_.sentinel->is_dismissed(peer->connection.session(), dismissal))
       peer->connection.stop();
     peer->connection.tick(now, peer->asked);
+    // The locks of a large transaction would expire behind the transaction's own requests.
+    std::stable_partition(
+        peer->asked.begin() + static_cast<ptrdiff_t>(peer->handed), peer->asked.end(),
+        [](const resp::Asked& one) { return SettleActionArg::of(one.request) == SettleAction::renew; });
     took(*peer);
     if (peer->is_open()) look_after(*peer);
   }

@@ -90,8 +90,7 @@ void open_to_groups(region::Request& request, const TransactionPlan& plan,
   }
 }
 
-void add_group_marker(GroupCall& call, const Command& command, const GroupCommands& group) {
-  if (!command.has(Command::kScript | Command::kComputesKeys)) return;
+void add_group_marker(GroupCall& call, const GroupCommands& group) {
   std::vector<BytesView> words{{}, {}, group.key.bytes()};
   for (const KeyView key : group.confined_to) words.push_back(key.bytes());
   call.add(words, 0);

@@ -22,8 +22,8 @@ void open_to_group(region::Request& request, const TransactionPlan& plan, const 
 // Does the same for several groups of one database and partition.
 void open_to_groups(region::Request& request, const TransactionPlan& plan,
                     std::span<const GroupCommands* const> groups, const Bytes& rights);
-// Adds a group marker (request_transaction.h) for the next command, unless the command's first key will do.
-void add_group_marker(GroupCall& call, const Command& command, const GroupCommands& group);
+// Makes the next command of a wide request use this group, and only the keys to which the group is confined.
+void add_group_marker(GroupCall& call, const GroupCommands& group);
 
 // Caches the sources of the scripts among one key's commands, as EVAL does. Returns a request that looks up
 // the script digests which this node does not know. The request need not be sent if it has no arguments.

@@ -332,11 +332,15 @@ Request LockedGroups::next_part(Participant& participant, uint32_t before,
     const Piece& piece = pieces[participant.sent];
     if (is_combined(piece)) continue;
     const QueuedCommand& queued = plan.commands()[piece.command];
-    if (participant.is_wide())
-      add_group_marker(call, *queued.command, *participant.groups_of_pieces[participant.sent]);
+    if (participant.is_wide() && queued.command->has(Command::kScript | Command::kComputesKeys))
+      add_group_marker(call, *participant.groups_of_pieces[participant.sent]);
     add_piece(call, queued, piece);
   }
-  for (const Conversation::Asked& one : inner) call.add(one.request);
+  for (const Conversation::Asked& one : inner) {
+    const GroupCommands* group = participant.is_wide() ? members_.group_with(one.request.key) : nullptr;
+    if (group != nullptr && !group->confined_to.empty()) add_group_marker(call, *group);
+    call.add(one.request);
+  }
   participant.extra_ms += call.extra_ms;
   Request part = request_for(participant, std::move(call));
   set_flag(part, TransactionFlag::uncommitted);
@@ -355,8 +359,13 @@ Request LockedGroups::last_request(Participant& participant, const region::Commi
   GroupCall call(participant.commands->key, true);
   call.extra_ms = participant.extra_ms;
   Request last = request_for(participant, std::move(call), step);
-  // No renewal may follow, because the inquiry about a lost request waits for the lock to expire.
+  // The inquiry about a lost request waits for the lock to expire. The renewals therefore go on only for as
+  // long as the transaction's other requests may delay this one.
+  constexpr int64_t kTimeoutPerWork = 40;
   participant.is_locked = false;
+  participant.is_ending = true;
+  ends_by_ = std::max(ends_by_, context_.node.statistics->now()) +
+             Duration::micros(static_cast<int64_t>(participant.extra_ms) * 1'000 / kTimeoutPerWork);
   renew_until_overdue(renews_until_, last, context_.node, extra_lease_ms_);
   if (has_two_phases_) add_watches(last, participant);
   set_flag(last, TransactionFlag::replies_later,
@@ -402,12 +411,13 @@ std::vector<Request> LockedGroups::renewals() {
   if ((renews_until_ && now > *renews_until_) ||
       (is_unordered && waits_since_ && now - *waits_since_ > kUnorderedWaitMax))
     return {};
-  const bool renews_tried = context_.node.has_wide_updates();
+  const bool renews_by_id = context_.node.has_wide_updates();
   std::vector<Request> requests;
   for (size_t left = std::min(kRenewalsOfTickMax, participants.size()); left > 0; --left) {
     const Participant& one = participants[next_renewed_];
     next_renewed_ = (next_renewed_ + 1) % participants.size();
-    if (one.is_locked || (one.is_tried && renews_tried)) requests.push_back(renewal_of(one));
+    if (one.is_locked || (renews_by_id && (one.is_tried || (one.is_ending && now < ends_by_))))
+      requests.push_back(renewal_of(one));
   }
   return requests;
 }
@@ -441,6 +451,7 @@ bool LockedGroups::accept_part(Participant& participant, Response& response) {
 }
 
 bool LockedGroups::accept_last(Participant& participant, Response&& response) {
+  participant.is_ending = false;
   if (response.outcome != region::Outcome::done) return fail(std::move(response));
   has_failed_watch = has_failed_watch || !response.found;
   if (!response.found) return false;

@@ -8,8 +8,7 @@
 // commit_in_turn() beside older nodes.
 //
 // Invariants:
-// - The transaction waits for a participant only while it has no lock on a later one, so no deadlock can
-// arise.
+// - The transaction waits for a lock only while it has no later lock, so no deadlock can arise.
 // - Nothing takes effect before the commit, so a failed attempt can be repeated after release().
 
 #include <optional>
@@ -44,7 +43,8 @@ class LockedGroups {
     uint32_t parts = 0;   // Counts the requests that have carried commands.
     size_t extra_ms = 0;  // The commands sent so far add this much to the timeout of the last request.
     bool is_locked = false, may_be_prepared = false;
-    bool is_tried = false;  // The lock may be granted, but its response waits for the rest of its round.
+    bool is_tried = false;   // The lock may be granted, but its response waits for the rest of its round.
+    bool is_ending = false;  // The last request has no response yet.
     region::LockState lock = {};
     std::optional<Response> response = {};  // This response to the last request has the commands' replies.
   };
@@ -106,6 +106,7 @@ class LockedGroups {
   Protocol protocol_;                    // The next commands reply in this protocol.
   size_t next_renewed_ = 0;              // The renewals go on with this participant.
   std::optional<Instant> waits_since_;   // The transaction has been waiting for one lock since this time.
+  Instant ends_by_{INT64_MIN};           // The last requests should have reached their coordinators by then.
   std::optional<Instant> renews_until_;  // The last requests that were sent so far are overdue at this time.
   size_t reply_bytes_ = 0;  // The last requests so far have asked for this many bytes of replies.
 };

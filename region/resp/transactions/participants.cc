@@ -57,11 +57,16 @@ Participants::Members Participants::join(std::span<const GroupCommands* const> g
   return {&joined.commands, groups, joined.groups_of_pieces};
 }
 
-std::optional<size_t> Participants::index_of(KeyView key) const {
+const GroupCommands* Participants::group_with(KeyView key) const {
   const auto name_of = [this](const GroupCommands& group) { return plan_.group_of(group.key); };
   const auto at = std::ranges::lower_bound(step_.groups, plan_.group_of(key), KeyLess(), name_of);
-  if (at == step_.groups.end() || name_of(*at) != plan_.group_of(key)) return std::nullopt;
-  return indexes_[static_cast<size_t>(at - step_.groups.begin())];
+  return at != step_.groups.end() && name_of(*at) == plan_.group_of(key) ? &*at : nullptr;
+}
+
+std::optional<size_t> Participants::index_of(KeyView key) const {
+  const GroupCommands* group = group_with(key);
+  if (group == nullptr) return std::nullopt;
+  return indexes_[static_cast<size_t>(group - step_.groups.data())];
 }
 
 }  // namespace atolldb::resp

@@ -32,6 +32,8 @@ class Participants {
   const std::vector<Members>& all() const { return all_; }
   // Returns the index of the participant that has the key's group.
   std::optional<size_t> index_of(KeyView key) const;
+  // Returns nullptr if the step lacks the key's group.
+  const GroupCommands* group_with(KeyView key) const;
 
  private:
   struct Joined {

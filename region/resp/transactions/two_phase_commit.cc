@@ -3,8 +3,7 @@
 //
 // 1. The participants without writes confirm that they still have their locks. All others but one prepare.
 // 2. The remaining participant commits its writes together with the decision. Its coordinator then has the
-// prepared
-//    participants apply their updates, so the transaction no longer depends on this node.
+//    prepared participants apply their updates, so the transaction no longer depends on this node.
 
 #include <algorithm>
 #include <utility>
