@@ -31,6 +31,11 @@ struct CommitWorld : TransactionWorld {
   RedisClient& rival = connect(coordinator);
 };
 
+// Each group is then a participant, as before format 17, so that one coordinator has all participants.
+void keep_groups_apart(RedisClient& client) {
+  client.node().has_wide_updates = [] { return false; };
+}
+
 const Commands kSetBoth{{"SET", "a", "new"}, {"SET", "b", "new"}};
 constexpr const char* kTwoOks = "*2\r\n+OK\r\n+OK\r\n";
 
@@ -484,6 +489,7 @@ TEST_CASE("commits: the client's node stops around the decision, the groups agre
   const int64_t after_us = GENERATE(-1, 300, 1'000, 2'000, 20'000);
   world.ask(world.rival, {"MSET", "a", "old", "b", "old"});
   RedisClient doomed(world, world.other, 9);
+  keep_groups_apart(doomed);
   bool has_decided = false;
   doomed.on_request = [&](const Request& request) {
     has_decided = decides(request);
@@ -513,6 +519,7 @@ TEST_CASE("commits: a decision takes seconds, the status names the transaction a
     return diagnosis::find_undecided_transactions(
         diagnosis::Reports(1, diagnosis::Json::parse(world.report(world.coordinator, region::Op::status))));
   };
+  keep_groups_apart(world.client);
   bool has_decided = false;
   int prepares = 0;
   world.client.on_request = [&](const Request& request) {
@@ -613,9 +620,9 @@ TEST_CASE("commits: a group was busy a moment ago, it is locked first and decide
   CHECK(world.reply(client) == kTwoOks);
   client.on_request = [](const Request& request) {
     CHECK_FALSE(region::arg::TriesLock::of(request));
-    if (decides(request)) CHECK(request.key == KeyView("a"));
+    if (decides(request)) CHECK(request.key == KeyView("b"));  // Its partition comes first.
   };
-  CHECK(world.exec(client, {{"SET", "a", "v"}, {"SET", "b", Bytes(9'999, 'v')}}) == kTwoOks);
+  CHECK(world.exec(client, {{"SET", "b", "v"}, {"SET", "a", Bytes(9'999, 'v')}}) == kTwoOks);
 }
 
 TEST_CASE("commits: one transaction of a shared commit fails, the others are not affected", "[region]") {

@@ -27,7 +27,8 @@ struct MarkersRig : CoordinatorRig {
     markers->tick();
   }
 
-  std::shared_ptr<region::Watermarks> markers = std::make_shared<region::Watermarks>(term, [](crdt::Hlc) {});
+  std::shared_ptr<region::Watermarks> markers = std::make_shared<region::Watermarks>(
+      term, [](crdt::Hlc) {}, [](uint64_t) { return false; });
 };
 }  // namespace
 

@@ -191,7 +191,7 @@ TEST_CASE("scripts: something happens during a pause, the script stays atomic", 
   const auto check_ticket = [&] { CHECK(world.answers({slow})[0].value == ":11\r\n"); };
   SECTION("other keys are written, and a write of its key waits") {
     CHECK(world.set(world.other, "first", "w").outcome == Outcome::done);
-    CHECK(world.add(world.other, "k", 100).value == (expires ? "100" : "111"));
+    CHECK(world.add(world.other, "k", 100).value == "111");
     check_ticket();
   }
   SECTION("another region increments its key") {

@@ -10,7 +10,7 @@ namespace {
 
 class CountingStage : ReplicaStage {
  public:
-  explicit CountingStage(uint64_t seed) : ReplicaStage(options_for(seed)) {
+  explicit CountingStage(const WorldOptions& chosen) : ReplicaStage(chosen) {
     // A smaller partition would be listed.
     for (size_t i = 0; i <= 10 * kWalkedRows; ++i) set(x, "lasting" + std::to_string(i), "v");
   }
@@ -30,7 +30,9 @@ class CountingStage : ReplicaStage {
 
   // The database is too large for an exact count, and its expired keys stay while the other region is away.
   void run_without_other_region() {
-    for (size_t i = 0; i < 20 * kWalkedRows; ++i) set(x, "further" + std::to_string(i), "v");
+    for (size_t i = 0; i < 10'000; ++i)
+      start(x, request(Op::set, "further" + std::to_string(i), "v"),
+            Duration::millis(i % 100 == 99 ? 20 : 0));
     expect(walk(x, true).listed.empty(), "a large database is listed");
     for (uint32_t a = 0; a < 3; ++a) world.kill(world.machine(1, a), false);
     // The first entries of the expiry index belong to keys that do not expire.
@@ -45,7 +47,6 @@ class CountingStage : ReplicaStage {
     }
   }
 
- private:
   static constexpr size_t kWalkedRows = 24;
 
   static WorldOptions options_for(uint64_t seed) {
@@ -54,6 +55,8 @@ class CountingStage : ReplicaStage {
     out.walked_max = kWalkedRows;
     return out;
   }
+
+ private:
   uint32_t any_machine() { return static_cast<uint32_t>(dice.below(world.machines())); }
 
   void disturb() {
@@ -129,11 +132,11 @@ class CountingStage : ReplicaStage {
 }  // namespace
 
 std::optional<std::string> run_key_counts(uint64_t seed) {
-  return what_fails([seed] { CountingStage(seed).run(); });
+  return what_fails([seed] { CountingStage(CountingStage::options_for(seed)).run(); });
 }
 
 std::optional<std::string> run_key_counts_in_outage(uint64_t seed) {
-  return what_fails([seed] { CountingStage(seed).run_without_other_region(); });
+  return what_fails([seed] { CountingStage(ReplicaStage::options(seed, 2)).run_without_other_region(); });
 }
 
 }  // namespace atolldb::sim

@@ -13,8 +13,8 @@ namespace atolldb::region {
 namespace {
 
 // A database with more keys in one partition counts its expired keys until they are removed, unless their
-// removal waits for another region. Simulated nodes with short pages have a lower limit.
-constexpr uint64_t kExactKeysMax = 10'000, kExactKeysOfWalkedRow = 20;
+// removal waits for another region.
+constexpr uint64_t kExactKeysMax = 10'000;
 constexpr size_t kRowsOfCheck = 16;  // Checking one key costs as much as a walk over these rows.
 
 // With the usual limit of a page, all such partitions together have about 20,000 keys, or else 64 each.
@@ -85,12 +85,11 @@ std::optional<PartitionKeys> count_keys(const NodeState& node, Partition& partit
   for (uint8_t one = 0; one < kDatabases; ++one) all += keys_of(one);
   if (is_worth_listing(node, all)) return std::nullopt;
   std::set<Bytes> doubtful;
-  const uint64_t exact_max = std::min(kExactKeysMax, kExactKeysOfWalkedRow * node.host.walked_max);
   const bool is_exact =
-      out.keys <= exact_max &&
+      out.keys <= kExactKeysMax &&
       (canary("expired_key_counts") || find_expiring(node, partition, database, doubtful, out.rows));
-  if (!is_exact && (all <= exact_max || (node.has_other_regions() && !canary("stalled_removals_count") &&
-                                         has_stalled_removals(node, partition, out.rows))))
+  if (!is_exact && (all <= kExactKeysMax || (node.has_other_regions() && !canary("stalled_removals_count") &&
+                                             has_stalled_removals(node, partition, out.rows))))
     return std::nullopt;
   for (const auto& [prefix, sweep] : data.sweeps().all())
     if (crdt::key_in(prefix).database() == database) doubtful.insert(prefix);
