@@ -136,7 +136,9 @@ std::optional<std::string> run_key_counts(uint64_t seed) {
 }
 
 std::optional<std::string> run_key_counts_in_outage(uint64_t seed) {
-  return what_fails([seed] { CountingStage(ReplicaStage::options(seed, 2)).run_without_other_region(); });
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.walked_max = 512;  // With the usual pages, the database would be listed anyway.
+  return what_fails([&options] { CountingStage(options).run_without_other_region(); });
 }
 
 }  // namespace atolldb::sim

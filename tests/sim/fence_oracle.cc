@@ -31,11 +31,13 @@ bool FenceOracle::is_winning_delete(const Dot& dot) const {
   return entries_.contains(dot) && entries_.at(dot).fence.has_value();
 }
 
-const Update* FenceOracle::find_missed_delete(const Dot& dot, const crdt::DotSet& received) const {
+const Update* FenceOracle::find_missed_delete(const Dot& dot, const crdt::DotSet& received,
+                                              const std::set<Dot>& appends) const {
   const auto writer = entries_.find(dot);
   for (const auto& [other, entry] : entries_) {
     if (!entry.fence || !entry.holds() || !received.contains(other) || entry.fence->stamp <= range_stamp_)
       continue;
+    if (appends.contains(other) && entry.update->seen.contains(dot)) continue;
     const auto stands_for_it = [this, &missed = *entry.fence](const Dot& known) {
       const std::optional<crdt::KeyFence>& had = entries_.at(known).fence;
       return had && !had->is_before(missed) && had->kind == missed.kind &&

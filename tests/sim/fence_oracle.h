@@ -24,8 +24,10 @@ class FenceOracle {
 
   bool is_winning_delete(const Dot& dot) const;
   // Returns a delete or eviction in `received` that the writer of `dot` cannot have known, or nullptr. A
-  // later fence of the same kind stands for an earlier fence.
-  const Update* find_missed_delete(const Dot& dot, const crdt::DotSet& received) const;
+  // later fence of the same kind stands for an earlier fence. The updates in `appends` copy the text that
+  // they have seen, so their fences do not count against that text.
+  const Update* find_missed_delete(const Dot& dot, const crdt::DotSet& received,
+                                   const std::set<Dot>& appends = {}) const;
   // Returns whether `dot` is a value whose writer had all deletes, and which no update can have replaced.
   bool must_stay(const Dot& dot) const;
   // Returns whether the writer of `dot` had all updates that clear the key.

@@ -95,6 +95,7 @@ class FenceStory {
     FenceOracle oracle = {};
     // Each acknowledged write has a word or a bit with its own number, and its candidates.
     std::map<uint32_t, std::vector<Dot>> writes = {};
+    std::set<uint32_t> appends = {};  // These writes are APPEND commands.
     // These updates may contain a delete. An update that creates a key and deletes it again clears nothing.
     std::set<Dot> deletes = {};
   };
@@ -196,6 +197,7 @@ class FenceStory {
         request.condition = choice == 4 ? region::Condition::absent : region::Condition::present;
       if (dice_.chance(1, 2)) request.expiry = any_ttl(subject);
     }
+    if (request.op == Op::append) subject.appends.insert(number);
     send(std::move(request), [number, choice, &subject](const Ack& response) {
       if (choice > 1) subject.writes[number] = response.candidates;
     });
@@ -354,8 +356,13 @@ class FenceStory {
     if (!world_.run_until(has_read, kConvergenceBound, Duration::millis(50)))
       verdict_.fail(subject.key.bytes() + " cannot be read after the faults have ended");
     const Bytes shown = value->value_or("");
+    std::set<Dot> shown_appends;
+    for (const auto& [number, candidates] : subject.writes)
+      if (subject.appends.contains(number) && shown.find(word(number)) != Bytes::npos)
+        shown_appends.insert(candidates.begin(), candidates.end());
     const auto lacks_delete = [&](const Dot& dot) {
-      return subject.oracle.find_missed_delete(dot, had_in_end_[partition_of(subject)]) != nullptr;
+      return subject.oracle.find_missed_delete(dot, had_in_end_[partition_of(subject)], shown_appends) !=
+             nullptr;
     };
     const auto must_show = [&](const Dot& dot) {
       return subject.collection != nullptr && !subject.may_vanish && !subject.deletes.contains(dot) &&

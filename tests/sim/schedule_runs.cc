@@ -1,6 +1,5 @@
 #include "tests/sim/schedule_runs.h"
 
-#include <array>
 #include <map>
 #include <set>
 
@@ -269,22 +268,21 @@ void lasting_key_is_read(uint64_t seed) {
   s.finish({script});
 }
 
-// Four clients run scripts on keys that expire in them, so that some expiry is always delayed.
-void scripts_overlap_listing(uint64_t seed) {
+// Each transaction locks a key that then expires, and abandons its lock. The next one begins before that lock
+// ends.
+void drafts_overlap_listing(uint64_t seed) {
   OneGroup s(seed);
-  std::array<OneGroup::Answer, 4> scripts;
   OneGroup::Answer listing;
-  for (size_t step = 0; step < 600 && !(listing && OneGroup::is_done(listing)); ++step) {
-    const size_t client = step % scripts.size();
-    if (step >= 20 * client && (!scripts[client] || OneGroup::is_done(scripts[client]))) {
-      const Bytes key = std::to_string(client);
-      s.call(s.x, OneGroup::program(region::Op::transaction, {key}, "SET " + key + " v PX 40\r\n"));
-      scripts[client] = s.script({key}, "redis.call('GET',KEYS[1])" + OneGroup::pauses(), {});
-    }
-    if (step == 100) listing = s.start(s.y, OneGroup::request(region::Op::keys, ""), {});
-    s.world.run_for(Duration::millis(10));
+  for (int round = 0; round < 12; ++round) {
+    const Bytes key = std::to_string(round);
+    s.start(s.x, OneGroup::program(region::Op::transaction, {key}, "SET " + key + " v PX 100\r\n"));
+    region::Request hold = OneGroup::program(region::Op::transaction, {key}, "PERSIST " + key + "\r\n");
+    hold.args[1] = "lock" + key + ".";
+    set_flag(hold, region::TransactionFlag::stays_open);
+    s.start(s.x, std::move(hold), Duration::millis(500));
+    if (!listing) listing = s.start(s.y, OneGroup::request(region::Op::keys, ""));
   }
-  expect(OneGroup::is_done(listing), "a listing starves beside scripts whose keys expire");
+  expect(OneGroup::is_done(listing), "a listing starves beside drafts whose keys expire");
 }
 
 // One of the script's keys expires every 50 ms, for longer than finish() waits.
@@ -413,7 +411,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: expiry, listing", [](uint64_t seed) { further_key_expires(seed, region::Op::keys); }},
       {"schedule: expiry, unused key", unused_key_expires},
       {"schedule: expiry, other key", lasting_key_is_read},
-      {"schedule: expiry, many scripts", scripts_overlap_listing},
+      {"schedule: expiry, many drafts", drafts_overlap_listing},
       {"schedule: expiry, field", field_expires_in_script},
       {"schedule: woken client", read_follows_push},
       {"schedule: woken client, scripts", scripts_meet_woken_client},

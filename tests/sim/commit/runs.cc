@@ -429,6 +429,7 @@ void ttl_ends_while_prepared(uint64_t seed) {
   TwoPhaseStage s(seed, 2);
   s.ask(s.client_at, "PEXPIRE " + s.prepared + " 2000");
   const auto transaction = s.prepare("PERSIST " + s.prepared);
+  if (seed % 2 == 0) s.world.kill(s.prepared_at, false);  // The next coordinator has only the record.
   s.run_ms(90'000);
   s.decide(transaction);
   s.expect_outcome(true, "old");
