@@ -58,7 +58,8 @@ struct Delta {
   std::vector<BytesView> more_elements = {};
   // A fold has no parts, and its key only places it in its partition.
   std::shared_ptr<const Fold> fold = {};
-  // The further sections. All keys are in one group, and ascend from `key` on.
+  // The further sections. Their keys ascend from `key` on, and are all in its group. A wide update may have
+  // keys from several groups of one partition.
   std::vector<Section> more = {};
   // These blocks hold the omitted items if a draft has made the outline.
   std::vector<PackedItems> packed = {};

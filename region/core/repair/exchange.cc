@@ -475,12 +475,19 @@ void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
 // Drops the pulls from regions that have left the cluster, because their nodes will never answer.
 void Exchanges::drop_departed() {
   const auto has_departed = [this](NodeNumber node) { return !node_.is_present(node_.region_of(node)); };
-  std::erase_if(queue_, [&](const Wanted& wanted) { return has_departed(wanted.from); });
+  const auto is_removed = [this](NodeNumber node) {
+    return !node_.peers.up(node) && node_.topology.find(node) == nullptr;
+  };
+  std::erase_if(queue_,
+                [&](const Wanted& wanted) { return has_departed(wanted.from) || is_removed(wanted.from); });
   if (!node_.store.has_reserve()) return;
   storage::Batch batch;
   for (auto at = pulls_.begin(); at != pulls_.end();) {
     const auto& [partition, running] = *at++;
-    if (has_departed(running.from)) stop(PartitionId(partition), batch);
+    if (has_departed(running.from))
+      stop(PartitionId(partition), batch);
+    else if (is_removed(running.from))
+      stop(PartitionId(partition), batch, true);  // Another replica of that region may resume the sync.
   }
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
 }
