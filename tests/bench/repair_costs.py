@@ -29,6 +29,7 @@ from servers import Client, say
 from cluster import Cluster, insist  # The module servers has added their folder to the path.
 
 VALUE_BYTES, WRITES_A_SECOND, HOT_KEYS = 10_000, 1000, 1000
+SMALL_KEYS = 50_000  # Concurrent writes of one key would share an entry of the backlog.
 COPIES_MAX, SYNCED_SHARE_MAX, INDEX_MEGABYTES_MAX, FAILOVER_SECONDS_MAX = 1.2, 0.05, 250, 2
 STEP_SECONDS_MAX = 3600
 
@@ -155,13 +156,13 @@ def measure_entries(program: str, scale: float) -> Iterator[str]:
             return field_of(f"/proc/{pid}/status", "RssAnon") / 1e3
 
         load = ("--in-flight", "1000", "--requests")
-        write(cluster, HOT_KEYS, 10, *load, str(writes // 15))  # The buffers reach their size.
+        write(cluster, SMALL_KEYS, 10, *load, str(writes // 15))  # The buffers reach their size.
         cluster.kill("us")
         before = memory_megabytes()
         entries = 0
         for _ in range(3):  # The first round leaves somewhat fewer entries than it has requests.
             if entries < writes:
-                write(cluster, HOT_KEYS, 10, *load, str(2 * (writes - entries) if entries else writes))
+                write(cluster, SMALL_KEYS, 10, *load, str(2 * (writes - entries) if entries else writes))
                 entries = int(cluster.metrics("eu-1")["atoll_outbox_entries"])
         index_megabytes = memory_megabytes() - before
         undisturbed = seconds_until_all_write(cluster.port("eu-1"))

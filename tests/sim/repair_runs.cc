@@ -223,6 +223,33 @@ void resume_beside_third_region(uint64_t seed) {
   s.expect_all_values();
 }
 
+// An operator removes the sender during the sync. The receiver never counts that node as down.
+void resume_after_removed_sender(uint64_t seed) {
+  WorldOptions options = RepairStage::options(seed, 2, 4);
+  options.n = 3;
+  options.r = options.w = 2;
+  options.by_slots = false;  // The coordinator would delegate the sync (rule 51).
+  RepairStage s(options);
+  const uint32_t sender = s.set(0, "probe", "value");
+  s.writer = (sender + 1) % 4;
+  s.receiver = s.set(4, "probe", "value");
+  s.world.run_for(Duration::seconds(2));
+  s.loses = [](uint32_t to, BytesView) { return to >= 4; };
+  s.fill();
+  s.loses = {};
+  s.await([&] { return s.synced > RepairStage::kBytes / 10; }, "the sync does not begin");
+  s.silent = {sender};
+  topology::Topology fewer = s.world.revision().file;
+  std::erase(fewer.regions[0].nodes, s.world.node(sender));
+  std::erase_if(fewer.nodes, [&](const topology::Node& node) { return node.number == s.world.node(sender); });
+  expect(s.world.apply(fewer, 0), "the smaller ring is refused");
+  s.await([&] { return s.world.end_change(); }, "the change does not end");
+  const Instant removed = s.world.now();
+  s.await([&] { return s.status(s.receiver)["repair"]["partitions"] == 0; }, "the sync does not end");
+  expect(s.world.now() - removed < Duration::seconds(20), "the sync has waited for the removed node");
+  s.expect_all_values();
+}
+
 // Restarts follow each other so closely that some hit the deltas, and some the merge.
 void resume_at_every_chunk(uint64_t seed) {
   WorldOptions options = RepairStage::options(seed, 1, 3);
@@ -378,6 +405,7 @@ std::map<std::string, void (*)(uint64_t), std::less<>> repair_scripts() {
           {"repair: receiver restarts", [](uint64_t seed) { resume_for_new_region(seed, 1); }},
           {"repair: region of three", resume_in_region_of_three},
           {"repair: third region", resume_beside_third_region},
+          {"repair: removed sender", resume_after_removed_sender},
           {"repair: every chunk", resume_at_every_chunk},
           {"repair: trimmed contexts", resume_after_trimmed_contexts},
           {"repair: first sender lacks a row", [](uint64_t seed) { resume_beside_lost_row(seed, true); }},

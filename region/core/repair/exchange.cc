@@ -472,11 +472,11 @@ void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
   want(gone.partition, from, lost);
 }
 
-// Drops the pulls from regions that have left the cluster, because their nodes will never answer.
+// Drops the pulls from nodes and regions that have left the cluster, because they will never answer.
 void Exchanges::drop_departed() {
   const auto has_departed = [this](NodeNumber node) { return !node_.is_present(node_.region_of(node)); };
   const auto is_removed = [this](NodeNumber node) {
-    return !node_.peers.up(node) && node_.topology.find(node) == nullptr;
+    return !node_.peers.up(node) && node_.topology.find(node) == nullptr && !canary("pull_awaits_removed");
   };
   std::erase_if(queue_,
                 [&](const Wanted& wanted) { return has_departed(wanted.from) || is_removed(wanted.from); });
