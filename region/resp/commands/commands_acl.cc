@@ -161,7 +161,7 @@ std::vector<Bytes> users_named_by(const Conversation& c, BytesView action) {
 }
 
 // ACL SAVE makes an empty change, whose reply says that the present users are durable.
-Routine manage_users(Conversation& c, const Node& node) {
+Task<> manage_users(Conversation& c, const Node& node) {
   const Bytes action = lower(c.words[1]);
   if (!node.access->may(c.who, region::Need::users))
     co_return c.reply.error(deny(node, c.session, "acl|" + action, ", which needs the permission 'users'"));
@@ -204,7 +204,7 @@ void write_refusal(Conversation& c, const Node& node, const AclLog::Entry& entry
   c.reply.entry("timestamp-last-updated").integer(static_cast<int64_t>(entry.updated_ms));
 }
 
-Routine list_refusals(Conversation& c, const Node& node) {
+Task<> list_refusals(Conversation& c, const Node& node) {
   constexpr int64_t kEntriesDefault = 10;
   if (!may_run_on_server(*node.access, c.who, "acl|log"))
     co_return c.reply.error(deny(node, c.session, "acl|log"));
@@ -222,7 +222,7 @@ Routine list_refusals(Conversation& c, const Node& node) {
   for (size_t i = 0; i < shown; ++i) write_refusal(c, node, entries[i], now_ms);
 }
 
-Routine answer_any_user(Conversation& c, const Node& node) {
+Task<> answer_any_user(Conversation& c, const Node& node) {
   if (equals(c.words[1], "cat")) co_return list_category(c);
   if (equals(c.words[1], "genpass")) co_return generate_password(c, node);
   if (equals(c.words[1], "help")) co_return write_help(c.reply, *find_command(c.words[0]));
@@ -230,7 +230,7 @@ Routine answer_any_user(Conversation& c, const Node& node) {
   c.reply.bulk(user != nullptr ? BytesView(user->name) : BytesView(region::kDefaultUser));
 }
 
-Routine run_acl(Conversation& c, const Node& node) {
+Task<> run_acl(Conversation& c, const Node& node) {
   if (equals(c.words[1], "log")) return list_refusals(c, node);
   const Subcommand* action = find_subcommand(acl_commands().front(), c.words[1]);
   const bool is_for_any_user = action == &kHelp || (action != nullptr && (action->flags & kEveryUser) != 0);

@@ -211,7 +211,7 @@ class SourcePages {
 // The sources are read one by one. If a coordinator has no snapshot, the command begins again, and reads each
 // source with one request. Portions need a draft, so a command that meets a large bitmap asks to be restarted
 // as a transaction. If the driver cannot do that, one request writes the result.
-Routine bitop(Conversation& c, const Node& node) {
+Task<> bitop(Conversation& c, const Node& node) {
   using enum CombinedBitmap::Operation;
   const Bytes name = lower(c.words[1]);
   if (name != "and" && name != "or" && name != "xor" && name != "not") co_return c.reply.error(kSyntax);

@@ -159,7 +159,7 @@ bool moves_to_other_list(const Conversation& c, const PopCommand& command) {
 }
 
 // This runs on drafts. It pushes before it pops, so an item that cannot be pushed stays in place.
-Routine move_between_lists(Conversation& c, bool from_right, bool to_right) {
+Task<> move_between_lists(Conversation& c, bool from_right, bool to_right) {
   Request look = request_of(Op::lindex, c.words[1]);
   look.args.emplace_back(from_right ? "-1" : "0");
   Response item = co_await c.ask(std::move(look));
@@ -194,7 +194,7 @@ BlockedCommand block_for_items(Conversation& c, const Node& node, const PopComma
 }
 
 // NOLINTNEXTLINE(performance-unnecessary-value-param): a coroutine outlives the arguments of its caller.
-Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command) {
+Task<> pop_or_wait(Conversation& c, const Node& node, const PopCommand command) {
   if (command.fault != nullptr) co_return c.reply.error(command.fault);
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   const bool tries_all_at_once = c.blocking.connection != 0 &&
@@ -237,21 +237,21 @@ Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command)
   c.reply.null_array();
 }
 
-Routine blpop(Conversation& c, const Node& node) {
+Task<> blpop(Conversation& c, const Node& node) {
   return pop_or_wait(c, node, pop_of_one(c.words, "left", false));
 }
-Routine brpop(Conversation& c, const Node& node) {
+Task<> brpop(Conversation& c, const Node& node) {
   return pop_or_wait(c, node, pop_of_one(c.words, "right", false));
 }
-Routine bzpopmin(Conversation& c, const Node& node) {
+Task<> bzpopmin(Conversation& c, const Node& node) {
   return pop_or_wait(c, node, pop_of_one(c.words, "min", true));
 }
-Routine bzpopmax(Conversation& c, const Node& node) {
+Task<> bzpopmax(Conversation& c, const Node& node) {
   return pop_or_wait(c, node, pop_of_one(c.words, "max", true));
 }
 
 // Each try is a transaction on both lists. An empty source needs none, so idle workers lock nothing.
-Routine move_across_groups_or_wait(Conversation& c, const Node& node, int64_t timeout_ms) {
+Task<> move_across_groups_or_wait(Conversation& c, const Node& node, int64_t timeout_ms) {
   if (gives_up(c)) co_return;
   const Response length = co_await c.ask(request_of(Op::llen, c.words[1]));
   if (c.failed(length)) co_return;
@@ -262,8 +262,7 @@ Routine move_across_groups_or_wait(Conversation& c, const Node& node, int64_t ti
       Output reply;
       c.awaits_turn = true;
       const auto woken_for = blocked ? std::optional(KeyView(c.words[1], c.database)) : std::nullopt;
-      for (Routine move = Execution::run_within(c, node, woken_for, reply); move.proceed();)
-        co_await std::suspend_always();
+      co_await Execution::run_within(c, node, woken_for, reply);
       if (!is_null_reply(reply.front())) co_return c.output.append(std::move(reply));
     }
     if (!blocked) blocked.emplace(c, node, region::Wait::For::list, std::vector{c.words[1]}, timeout_ms);
@@ -273,7 +272,7 @@ Routine move_across_groups_or_wait(Conversation& c, const Node& node, int64_t ti
   }
 }
 
-Routine move_or_wait(Conversation& c, const Node& node, PopCommand&& command) {
+Task<> move_or_wait(Conversation& c, const Node& node, PopCommand&& command) {
   const bool may_wait = c.blocking.connection != 0;
   if (command.fault == nullptr && may_wait &&
       !node.placement.are_in_one_group({c.words[1], c.database}, {c.words[2], c.database}))
@@ -286,21 +285,21 @@ Routine move_or_wait(Conversation& c, const Node& node, PopCommand&& command) {
 }
 
 template <bool kBlocks>
-Routine lmove(Conversation& c, const Node& node) {
+Task<> lmove(Conversation& c, const Node& node) {
   return move_or_wait(c, node, pop_and_push(c.words, c.words[3], c.words[4], kBlocks));
 }
 template <bool kBlocks>
-Routine rpoplpush(Conversation& c, const Node& node) {
+Task<> rpoplpush(Conversation& c, const Node& node) {
   return move_or_wait(c, node, pop_and_push(c.words, "right", "left", kBlocks));
 }
 
 template <bool kIsSorted>
-Routine multi_pop(Conversation& c, const Node& node) {
+Task<> multi_pop(Conversation& c, const Node& node) {
   return pop_or_wait(c, node, pop_of_many(c.words, 1, kIsSorted));
 }
 
 template <bool kIsSorted>
-Routine blocking_multi_pop(Conversation& c, const Node& node) {
+Task<> blocking_multi_pop(Conversation& c, const Node& node) {
   PopCommand command = pop_of_many(c.words, 2, kIsSorted);
   read_timeout(c.words[1], command);
   return pop_or_wait(c, node, std::move(command));

@@ -133,7 +133,7 @@ void reply_after_copy(Conversation& c, const Copying& how, bool is_copied) {
 
 // The source is deleted last, so it stays if any earlier request fails.
 // NOLINTNEXTLINE(performance-unnecessary-value-param): a coroutine outlives the arguments of its call.
-Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
+Task<> copy_key(Conversation& c, const Copying how, const bool stored_times) {
   if (how.fault) co_return c.reply.error(*how.fault);
   c.names_databases = true;
   const KeyView source(c.words[1], c.database), destination(c.words[how.name_at], how.database);
@@ -212,11 +212,11 @@ Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
   reply_after_copy(c, how, true);
 }
 
-Routine copy_with_options(Conversation& c, const Node& node) {
+Task<> copy_with_options(Conversation& c, const Node& node) {
   return copy_key(c, options_of_copy(c), node.has_format_15());
 }
 
-Routine move_to_database(Conversation& c, const Node& node) {
+Task<> move_to_database(Conversation& c, const Node& node) {
   Copying how{.name_at = 1, .renames = true};
   if (const char* fault = read_database(c.words[2], how)) how.fault = fault;
   if (!how.fault) how.fault = fault_of_destination(c, how);
@@ -224,7 +224,7 @@ Routine move_to_database(Conversation& c, const Node& node) {
 }
 
 template <bool kReplaces>
-Routine rename_key(Conversation& c, const Node& node) {
+Task<> rename_key(Conversation& c, const Node& node) {
   return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces}, node.has_format_15());
 }
 

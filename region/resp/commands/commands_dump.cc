@@ -28,7 +28,7 @@ bool run_slice(Conversation& c, rdb::Steps& steps) {
 
 void reply_with_error(Conversation& c, const Error& error) { c.failed(region::rejected(error)); }
 
-Routine dump_payload(Conversation& c, const Node&) {
+Task<> dump_payload(Conversation& c, const Node&) {
   rdb::PayloadWriter writer;
   Bytes cursor;
   do {
@@ -98,7 +98,7 @@ void frame_writes(std::deque<Request>& writes, bool replaces, const region::Expi
   writes.back().expiry = expiry;
 }
 
-Routine restore_payload(Conversation& c, const Node&) {
+Task<> restore_payload(Conversation& c, const Node&) {
   const RestoreOptions options = options_of_restore(c.words);
   if (options.fault != nullptr) co_return c.reply.error(options.fault);
   const Response type = co_await c.ask(request_of(Op::type, c.words[1]));

@@ -49,7 +49,7 @@ std::optional<Request> parse_geoadd(Conversation& c) {
   return request;
 }
 
-Routine geoadd(Conversation& c, const Node&) { return add_scores(c, parse_geoadd(c)); }
+Task<> geoadd(Conversation& c, const Node&) { return add_scores(c, parse_geoadd(c)); }
 
 std::optional<Point> point_at(const Response& scores, size_t index) {
   const std::optional<double> score =
@@ -172,7 +172,7 @@ std::vector<Request> look_up_centre(const Search& search) {
   return {std::move(score), request_of(Op::type, search.key)};
 }
 
-Routine run_search(Conversation& c, Result<Search> parsed) {
+Task<> run_search(Conversation& c, Result<Search> parsed) {
   if (!parsed) co_return c.reply.error(parsed.error().message);
   Search& search = *parsed;
   const std::vector<Response> centre = co_await c.ask_all(look_up_centre(search));
@@ -212,7 +212,7 @@ Routine run_search(Conversation& c, Result<Search> parsed) {
 }
 
 template <SearchForm kForm, bool kMayStore>
-Routine search_as(Conversation& c, const Node&) {
+Task<> search_as(Conversation& c, const Node&) {
   return run_search(c, parse_search(c.words, kForm, kMayStore));
 }
 

@@ -199,7 +199,7 @@ void on_fields(Call& call) {
 
 enum class Show { all, fields, values };
 
-Routine show(Conversation& c, Show what) {
+Task<> show(Conversation& c, Show what) {
   Response all = co_await c.ask_pages(request_of(Op::hgetall, c.words[1]));
   if (c.failed(all)) co_return;
   std::vector<Bytes>& items = all.values;
@@ -214,11 +214,11 @@ Routine show(Conversation& c, Show what) {
 }
 
 template <Show what>
-Routine show_map(Conversation& c, const Node&) {
+Task<> show_map(Conversation& c, const Node&) {
   return show(c, what);
 }
 
-Routine hscan(Conversation& c, const Node&) { return scan_items(c, Op::hgetall); }
+Task<> hscan(Conversation& c, const Node&) { return scan_items(c, Op::hgetall); }
 
 // Collects the candidates from which HRANDFIELD draws. A small hash supplies all of its fields. A large hash
 // supplies a page or more of consecutive fields in hash order, from a random position and wrapping around.
@@ -274,7 +274,7 @@ class Drawn {
   std::vector<Bytes> items_;
 };
 
-Routine hrandfield(Conversation& c, const Node&) {
+Task<> hrandfield(Conversation& c, const Node&) {
   const bool with_values = c.words.size() == 4;
   if (c.words.size() > 4 || (with_values && !equals(c.words[3], "withvalues"))) {
     c.reply.error(kSyntax);

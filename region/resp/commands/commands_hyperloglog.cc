@@ -33,7 +33,7 @@ bool merge_sketches(Conversation& c, const std::vector<Response>& sources, crdt:
 }
 
 // PFMERGE does not read its destination. The write merges into it, so it loses no concurrent addition.
-Routine unite_sketches(Conversation& c, bool stores) {
+Task<> unite_sketches(Conversation& c, bool stores) {
   crdt::Sketch all;
   c.steps += crdt::Sketch::kRegisters;
   c.asks_again = c.words.size() > 1 + kSketchesAtOnce;
@@ -51,8 +51,8 @@ Routine unite_sketches(Conversation& c, bool stores) {
   if (!c.failed(done)) c.reply.ok();
 }
 
-Routine pfcount(Conversation& c, const Node&) { return unite_sketches(c, false); }
-Routine pfmerge(Conversation& c, const Node&) { return unite_sketches(c, true); }
+Task<> pfcount(Conversation& c, const Node&) { return unite_sketches(c, false); }
+Task<> pfmerge(Conversation& c, const Node&) { return unite_sketches(c, true); }
 
 constexpr Command kHyperLogLogCommands[] = {
     {"pfadd", -2, kFastWrite, one_key(kAdds), "hyperloglog", "Adds elements to a HyperLogLog.", pfadd},

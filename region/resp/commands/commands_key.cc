@@ -24,7 +24,7 @@ std::vector<Request> one_each(Op op, const Words<Bytes>& words) {
   return requests;
 }
 
-Routine del(Conversation& c, const Node&) {
+Task<> del(Conversation& c, const Node&) {
   const std::vector<Response> done = co_await c.ask_all(one_each(Op::del, c.words));
   if (c.any_write_failed(done)) co_return;
   int64_t deleted = 0;
@@ -32,7 +32,7 @@ Routine del(Conversation& c, const Node&) {
   c.reply.integer(deleted);
 }
 
-Routine exists(Conversation& c, const Node&) {
+Task<> exists(Conversation& c, const Node&) {
   std::vector<Request> requests = one_each(Op::type, c.words);
   const auto copies = static_cast<int64_t>(merge_repeated_reads(requests));
   const std::vector<Response> found = co_await c.ask_all(std::move(requests));
@@ -96,7 +96,7 @@ constexpr size_t kScanShownMax = 10'000, kScanLooksMin = 1000, kScanPartitionsMa
 // Each page is a quorum read, so smaller pages would multiply the duration of a whole iteration.
 constexpr size_t kScanPageKeysMin = 100;
 
-Routine scan(Conversation& c, const Node& node) {
+Task<> scan(Conversation& c, const Node& node) {
   const auto options = scan_options(c, 1, Op::keys);
   if (!options) co_return;
   const auto wanted = std::min<size_t>(options->count, kScanShownMax);
@@ -127,7 +127,7 @@ Routine scan(Conversation& c, const Node& node) {
 
 constexpr size_t kKeysBytesMax = 64u << 20;
 
-Routine keys(Conversation& c, const Node& node) {
+Task<> keys(Conversation& c, const Node& node) {
   std::vector<Bytes> shown;
   size_t bytes = 0;
   WholeWalk walk(listed_or_lost(c, node));
@@ -153,7 +153,7 @@ constexpr size_t kPickedAmong = 1000;
 
 // Picks among all keys of a small store. In a large store, it picks among consecutive keys from a random
 // position, and reads enough keys to even out the gaps between their hashes.
-Routine randomkey(Conversation& c, const Node& node) {
+Task<> randomkey(Conversation& c, const Node& node) {
   const WalkedPartitions partitions(node.placement, c.database);
   const uint64_t begin = partitions.cursor_at(c.random.next());
   std::vector<Bytes> names;
@@ -188,7 +188,7 @@ bool may_lack_new_owner(const Session& session, const Node& node) {
 }
 
 // A count cannot cover the slots of other nodes to be safe, as a list of keys can.
-Routine dbsize(Conversation& c, const Node& node) {
+Task<> dbsize(Conversation& c, const Node& node) {
   if (lists_share(c, node) && may_lack_new_owner(*c.session, node))
     co_return c.reply.error(
         Failure(ErrorCode::not_offered,
@@ -218,7 +218,7 @@ std::vector<Request> with_expired(std::vector<Request> listings) {
 
 // Deletes every key that a scan finds, so updates that no local replica has seen survive. FLUSHALL continues
 // with the other databases that the scan of the first database has encountered.
-Routine flush(Conversation& c, const Node& node) {
+Task<> flush(Conversation& c, const Node& node) {
   if (!is_flush({c.words.begin(), c.words.end()})) {
     c.reply.error(kSyntax);
     co_return;
@@ -263,7 +263,7 @@ const char* string_encoding(BytesView value) {
 constexpr Subcommand kOfObject[] = {{"encoding", 3, "<key>", nullptr}};
 
 // OBJECT ENCODING replies with a Redis name for the in-memory encoding of a value of this type and size.
-Routine object(Conversation& c, const Node& node) {
+Task<> object(Conversation& c, const Node& node) {
   if (c.words.size() == 2) {
     write_help(c.reply, *find_command(c.words[0]));
     co_return;

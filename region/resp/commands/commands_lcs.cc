@@ -101,7 +101,7 @@ void write_lcs(Writer& reply, BytesView first, std::vector<CommonRun>&& runs, co
   reply.entry("len").integer(std::ssize(common));
 }
 
-Routine lcs(Conversation& c, const Node&) {
+Task<> lcs(Conversation& c, const Node&) {
   std::vector<Request> reads{request_of(Op::get, c.words[1]), request_of(Op::get, c.words[2])};
   const std::vector<Response> values = co_await c.ask_all(std::move(reads));
   if (std::ranges::count(values, Errc::wrong_type, &Response::code) > 0)

@@ -37,7 +37,7 @@ void pop_from_list(Call& call) {
 
 // A range of several pages restarts as a transaction, and then again on a snapshot. Each restart discards the
 // items that have been read, so the first pages are small.
-Routine lrange(Conversation& c, const Node&) {
+Task<> lrange(Conversation& c, const Node&) {
   Request request = request_of(Op::lrange, c.words[1]);
   request.args = {c.words[2], c.words[3]};
   if (c.is_in_group)

@@ -36,7 +36,7 @@ Request first_items(const MeasuredType& type, BytesView key, int64_t count) {
   return request;
 }
 
-Routine memory_usage(Conversation& c, const Node& node) {
+Task<> memory_usage(Conversation& c, const Node& node) {
   if (c.words.size() == 2) co_return write_help(c.reply, *find_command(c.words[0]));
   int64_t samples = kUsualSamples;
   for (size_t i = 3; i < c.words.size(); i += 2) {

@@ -35,7 +35,7 @@ void drop_names(Session& session, pubsub::Kind kind, const std::vector<BytesView
 
 // Subscribes to all of the names or to none. The connection may be closing when the other nodes answer.
 template <pubsub::Kind kKind>
-Routine subscribe(Conversation& c, const Node& node) {
+Task<> subscribe(Conversation& c, const Node& node) {
   Session& session = *c.session;
   const bool is_sentinel = session.endpoint.role == Role::sentinel;
   if (!session.subscriber)
@@ -72,7 +72,7 @@ int64_t subscriptions_left(const Subscriber* subscriber, pubsub::Kind kind) {
 
 // The reply waits for the other nodes only so that their subscriber counts are right. Failures are ignored.
 template <pubsub::Kind kKind>
-Routine unsubscribe(Conversation& c, const Node& /*node*/) {
+Task<> unsubscribe(Conversation& c, const Node& /*node*/) {
   Session& session = *c.session;
   Subscriber* subscriber = session.subscriber.get();
   const int64_t before = subscriptions_left(subscriber, kKind);
@@ -110,7 +110,7 @@ int64_t own_subscribers(const Node& node, pubsub::Kind kind, BytesView name) {
 }
 
 // CHANNELS and SHARDCHANNELS list the names that the user may use, and NUMPAT counts them.
-Routine list_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
+Task<> list_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
   if (c.words.size() > 3) {
     c.reply.error("ERR unknown subcommand or wrong number of arguments for '" + c.words[1] +
                   "'. Try PUBSUB HELP.");
@@ -130,7 +130,7 @@ Routine list_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
     c.reply.strings(listed.values);
 }
 
-Routine count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
+Task<> count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
   const region::Who who = std::exchange(c.who, region::kNodeItself);
   const Words names = c.words.from(2);
   if (!std::ranges::all_of(names, [&](const Bytes& name) { return may_know_of(node, who, kind, name); })) {
@@ -147,12 +147,12 @@ Routine count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
                                                           : parse_number(counted.values[i]).value_or(0));
 }
 
-Routine help_on_pubsub(Conversation& c) {
+Task<> help_on_pubsub(Conversation& c) {
   write_help(c.reply, *find_command(c.words[0]));
   co_return;
 }
 
-Routine about_subscriptions(Conversation& c, const Node& node) {
+Task<> about_subscriptions(Conversation& c, const Node& node) {
   if (equals(c.words[1], "channels")) return list_subscribed(c, node, pubsub::Kind::channel);
   if (equals(c.words[1], "shardchannels")) return list_subscribed(c, node, pubsub::Kind::shard);
   if (equals(c.words[1], "numpat")) return list_subscribed(c, node, pubsub::Kind::pattern);

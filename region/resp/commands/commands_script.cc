@@ -68,7 +68,7 @@ Request lookup_of(const Node& node, const Words<Bytes>& digests) {
 
 // EVAL caches the source at once, because clients send EVALSHA after an EVAL without waiting for its reply.
 template <bool by_digest, bool read_only>
-Routine eval(Conversation& c, const Node& node) {
+Task<> eval(Conversation& c, const Node& node) {
   const Bytes digest = by_digest ? lower(c.words[1]) : script_digest(c.words[1]);
   region::KnownScripts::Source text = node.scripts->find(digest);
   const bool is_new = !by_digest && text == nullptr;
@@ -121,7 +121,7 @@ Routine eval(Conversation& c, const Node& node) {
   pass_on_reply(c, std::move(ran));
 }
 
-Routine load_script(Conversation& c, const Node& node) {
+Task<> load_script(Conversation& c, const Node& node) {
   const Bytes& text = c.words[2];
   if (const auto fault = too_long(text, &node)) {
     c.reply.error(*fault);
@@ -140,14 +140,14 @@ Routine load_script(Conversation& c, const Node& node) {
   c.reply.bulk(BytesView(digest));
 }
 
-Routine scripts_exist(Conversation& c, const Node& node) {
+Task<> scripts_exist(Conversation& c, const Node& node) {
   const Words digests = c.words.from(2);
   if (Request lookup = lookup_of(node, digests); !lookup.args.empty()) co_await c.ask(std::move(lookup));
   c.reply.array(digests.size());
   for (const Bytes& digest : digests) c.reply.integer(node.scripts->find(lower(digest)) != nullptr ? 1 : 0);
 }
 
-Routine forget_scripts(Conversation& c, const Node& node) {
+Task<> forget_scripts(Conversation& c, const Node& node) {
   if (c.words.size() > 3 ||
       (c.words.size() == 3 && !equals(c.words[2], "sync") && !equals(c.words[2], "async"))) {
     c.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
@@ -159,7 +159,7 @@ Routine forget_scripts(Conversation& c, const Node& node) {
 }
 
 // SCRIPT KILL stops nothing, because no script blocks the node, and every script ends with its budget.
-Routine kill_or_help(Conversation& c) {
+Task<> kill_or_help(Conversation& c) {
   if (equals(c.words[1], "kill"))
     c.reply.error("NOTBUSY No scripts in execution right now.");
   else
@@ -167,7 +167,7 @@ Routine kill_or_help(Conversation& c) {
   co_return;
 }
 
-Routine about_scripts(Conversation& c, const Node& node) {
+Task<> about_scripts(Conversation& c, const Node& node) {
   if (equals(c.words[1], "load")) return load_script(c, node);
   if (equals(c.words[1], "exists")) return scripts_exist(c, node);
   return equals(c.words[1], "flush") ? forget_scripts(c, node) : kill_or_help(c);

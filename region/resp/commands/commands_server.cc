@@ -221,7 +221,7 @@ void command(Call& call) {
 }
 
 // INFO includes an estimate of the key count, for which the node samples keys at most once a second.
-Routine info(Conversation& c, const Node& node) {
+Task<> info(Conversation& c, const Node& node) {
   const region::Who who = std::exchange(c.who, region::kNodeItself);
   Request wanted = request_of(Op::status, {});
   wanted.args.emplace_back("keys");
@@ -270,7 +270,7 @@ bool is_asked_for(const Conversation& c, BytesView name) {
                              [name](BytesView pattern) { return matches(lower(pattern), name); });
 }
 
-Routine get_settings(Conversation& c, const Node& node) {
+Task<> get_settings(Conversation& c, const Node& node) {
   std::vector<std::pair<const char*, std::string>> shown;
   for (auto& setting : settings(node, c.database))
     if (is_asked_for(c, setting.first)) shown.push_back(std::move(setting));
@@ -293,7 +293,7 @@ void refuse_setting(Conversation& c, const std::string& why) {
   c.reply.error(std::string("ERR CONFIG SET of '") + kEventsSetting + "' failed: " + why);
 }
 
-Routine set_settings(Conversation& c, const Node& node) {
+Task<> set_settings(Conversation& c, const Node& node) {
   if (try_set_slowlog_parameters(c, node)) co_return;
   if (c.words.size() > 2 && (equals(c.words[2], "maxmemory") || equals(c.words[2], "maxmemory-policy")))
     co_return c.reply.error(
@@ -322,7 +322,7 @@ Routine set_settings(Conversation& c, const Node& node) {
           wanted->letters() + "'");
 }
 
-Routine reset_statistics(Conversation& c, const Node& node) {
+Task<> reset_statistics(Conversation& c, const Node& node) {
   if (!may_run_on_server(*node.access, c.who, "config|resetstat"))
     co_return c.reply.error(deny(node, c.session, "config|resetstat"));
   node.statistics->reset();
@@ -330,9 +330,9 @@ Routine reset_statistics(Conversation& c, const Node& node) {
   c.reply.ok();
 }
 
-Routine help_on_config(Conversation& c) { co_return write_help(c.reply, *find_command(c.words[0])); }
+Task<> help_on_config(Conversation& c) { co_return write_help(c.reply, *find_command(c.words[0])); }
 
-Routine configure(Conversation& c, const Node& node) {
+Task<> configure(Conversation& c, const Node& node) {
   if (equals(c.words[1], "get")) return get_settings(c, node);
   if (equals(c.words[1], "set")) return set_settings(c, node);
   return equals(c.words[1], "resetstat") ? reset_statistics(c, node) : help_on_config(c);

@@ -22,7 +22,7 @@ void render_memberships(Writer& reply, Response&& response, int64_t) {
 using Members = std::set<Bytes>;
 
 // Takes the next page of a set. Returns false after replying with an error. The caller has to loop around
-// `ask` itself, because one Routine cannot call another.
+// `ask` itself, because one Task<> cannot call another.
 bool take_page(Conversation& c, Response&& page, Members& members, Request& next) {
   if (c.failed(page)) return false;
   c.keep(page);
@@ -31,7 +31,7 @@ bool take_page(Conversation& c, Response&& page, Members& members, Request& next
   return true;
 }
 
-Routine smembers(Conversation& c, const Node&) {
+Task<> smembers(Conversation& c, const Node&) {
   Members members;
   Request next = request_of(Op::smembers, c.words[1]);
   do {
@@ -49,7 +49,7 @@ Combination::Query query_of_sets(const Conversation& c, SetOperation how, size_t
 }
 
 // With `store`, the command's first key is the destination.
-Routine combine(Conversation& c, Combination::Query query, bool store) {
+Task<> combine(Conversation& c, Combination::Query query, bool store) {
   const bool only_counts = query.only_counts;
   c.stores_result = store;
   Combination combination(c, std::move(query));
@@ -70,20 +70,20 @@ Routine combine(Conversation& c, Combination::Query query, bool store) {
 }
 
 template <SetOperation how>
-Routine show(Conversation& c, const Node&) {
+Task<> show(Conversation& c, const Node&) {
   return combine(c, query_of_sets(c, how, 1, c.words.size()), false);
 }
 template <SetOperation how>
-Routine store(Conversation& c, const Node&) {
+Task<> store(Conversation& c, const Node&) {
   return combine(c, query_of_sets(c, how, 2, c.words.size()), true);
 }
 
-Routine say(Conversation& c, const char* error) {
+Task<> say(Conversation& c, const char* error) {
   c.reply.error(error);
   co_return;
 }
 
-Routine sintercard(Conversation& c, const Node&) {
+Task<> sintercard(Conversation& c, const Node&) {
   const auto keys = parse_number(c.words[1]);
   if (!keys || *keys <= 0) return say(c, "ERR numkeys should be greater than 0");
   const auto count = static_cast<uint64_t>(*keys);
@@ -131,7 +131,7 @@ std::vector<BytesView> draw_repeating(const std::vector<Bytes>& sample, size_t s
   return drawn;
 }
 
-Routine srandmember(Conversation& c, const Node&) {
+Task<> srandmember(Conversation& c, const Node&) {
   if (c.words.size() > 3) {
     c.reply.error(kSyntax);
     co_return;
@@ -172,7 +172,7 @@ Routine srandmember(Conversation& c, const Node&) {
   c.reply.strings(shown);
 }
 
-Routine sscan(Conversation& c, const Node&) { return scan_items(c, Op::smembers); }
+Task<> sscan(Conversation& c, const Node&) { return scan_items(c, Op::smembers); }
 
 Request request_on_moved_member(const Conversation& c, Op op, BytesView key) {
   Request request = request_of(op, key);
@@ -182,7 +182,7 @@ Request request_on_moved_member(const Conversation& c, Op op, BytesView key) {
 
 // The command normally runs as a transaction. Beside nodes of version 0.4 it cannot, so it adds the member to
 // the destination before it removes the member from the source.
-Routine smove(Conversation& c, const Node&) {
+Task<> smove(Conversation& c, const Node&) {
   std::vector<Request> looks;
   looks.push_back(request_of(Op::type, c.words[1]));
   looks.push_back(request_of(Op::type, c.words[2]));

@@ -163,7 +163,7 @@ Request push_of_portion(BytesView key, SortResult& result, size_t items_max) {
   return push;
 }
 
-Routine sort_elements(Conversation& c, const Node& node) {
+Task<> sort_elements(Conversation& c, const Node& node) {
   SortOptions options;
   if (const auto fault = parse_sort(c, node.placement, options)) co_return c.reply.error(*fault);
   c.stores_result = options.destination.has_value();

@@ -33,7 +33,7 @@ void xinfo(Call& call) {
 }
 
 template <Op kOp>
-Routine read_stream_pages(Conversation& c, const Node&) {
+Task<> read_stream_pages(Conversation& c, const Node&) {
   Request request = stream_request(kOp, c.words, 1, c.reply);
   request.args.emplace(request.args.begin());
   c.asks_again = kOp == Op::xpending ? c.words.size() > 3 : c.words.size() != 6 || c.words[5] != "1";
@@ -43,7 +43,7 @@ Routine read_stream_pages(Conversation& c, const Node&) {
 }
 
 // Repeats a write until it has removed all that it has to.
-Routine change_stream(Conversation& c, Op op, size_t key_at, Render render) {
+Task<> change_stream(Conversation& c, Op op, size_t key_at, Render render) {
   if (c.words.size() <= key_at) co_return write_help(c.reply, *find_command(c.words[0]));
   for (int64_t count = 0;;) {
     Response done = co_await c.ask(stream_request(op, c.words, key_at, c.reply));
@@ -53,12 +53,12 @@ Routine change_stream(Conversation& c, Op op, size_t key_at, Render render) {
   }
 }
 
-Routine xtrim(Conversation& c, const Node&) {
+Task<> xtrim(Conversation& c, const Node&) {
   c.asks_again = c.words[3] != "~";
   return change_stream(c, Op::xtrim, 1, render_number);
 }
 
-Routine xgroup(Conversation& c, const Node&) {
+Task<> xgroup(Conversation& c, const Node&) {
   return change_stream(
       c, Op::xgroup, 2,
       equals(c.words[1], "create") || equals(c.words[1], "setid") ? render_ok : render_number);
@@ -238,7 +238,7 @@ class StreamRead {
   std::vector<Bytes> ids_;
 };
 
-Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
+Task<> read_or_wait(Conversation& c, const Node& node, bool of_group) {
   StreamRead read(c, of_group);
   if (const char* fault = read.parse()) co_return c.reply.error(fault);
   c.may_restart = c.may_restart && !read.may_wait();
@@ -292,8 +292,8 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
   c.reply.null_array();
 }
 
-Routine xread(Conversation& c, const Node& node) { return read_or_wait(c, node, false); }
-Routine xreadgroup(Conversation& c, const Node& node) { return read_or_wait(c, node, true); }
+Task<> xread(Conversation& c, const Node& node) { return read_or_wait(c, node, false); }
+Task<> xreadgroup(Conversation& c, const Node& node) { return read_or_wait(c, node, true); }
 
 constexpr Subcommand kOfXgroup[] = {
     {"create", -5, "<key> <group> <id>|$ [MKSTREAM] [ENTRIESREAD <count>]", nullptr, 0, kAdds},

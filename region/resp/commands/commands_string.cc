@@ -83,7 +83,7 @@ Request read_to_compare(BytesView key, const region::ValueCondition& condition) 
   return request;
 }
 
-Routine delifeq(Conversation& c, const Node&) {
+Task<> delifeq(Conversation& c, const Node&) {
   const region::ValueCondition condition{.operand = c.words[2]};
   const Response stored = co_await c.ask(read_to_compare(c.words[1], condition));
   if (c.failed(stored)) co_return;
@@ -92,7 +92,7 @@ Routine delifeq(Conversation& c, const Node&) {
   if (!c.failed(deleted)) c.reply.integer(1);
 }
 
-Routine delex(Conversation& c, const Node&) {
+Task<> delex(Conversation& c, const Node&) {
   if (c.words.size() != 2) {
     if (c.words.size() != 4) co_return c.reply.error(wrong_arity(c.words[0]));
     const auto condition = region::ValueCondition::parse(lower(c.words[2]), c.words[3]);
@@ -137,7 +137,7 @@ void string_length(Call& call) {
   call.ask(std::move(request), nothing.is_whole ? render_length : render_number);
 }
 
-Routine getrange(Conversation& c, const Node& node) {
+Task<> getrange(Conversation& c, const Node& node) {
   const auto from = parse_number(c.words[2]), to = parse_number(c.words[3]);
   if (!from || !to) {
     c.reply.error(kNotANumber);
@@ -148,7 +148,7 @@ Routine getrange(Conversation& c, const Node& node) {
   if (!c.failed(value)) c.reply.bulk(range.bytes_in(value));
 }
 
-Routine mget(Conversation& c, const Node&) {
+Task<> mget(Conversation& c, const Node&) {
   std::vector<Request> requests;
   for (size_t i = 1; i < c.words.size(); ++i) requests.push_back(request_of(Op::get, c.words[i]));
   const size_t copies = merge_repeated_reads(requests);
@@ -185,7 +185,7 @@ std::vector<Request> once_for_each_key(std::vector<Request> sets) {
   return once;
 }
 
-Routine mset(Conversation& c, const Node&) {
+Task<> mset(Conversation& c, const Node&) {
   if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
   const std::vector<Response> done = co_await c.ask_all(sets_of(c.words));
   if (!c.any_write_failed(done)) c.reply.ok();
@@ -193,7 +193,7 @@ Routine mset(Conversation& c, const Node&) {
 
 // Across groups, this coroutine is atomic only per key. A key that is created meanwhile is kept, and the
 // reply reports that.
-Routine msetnx(Conversation& c, const Node&) {
+Task<> msetnx(Conversation& c, const Node&) {
   if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
   std::vector<Request> looks;
   for (size_t i = 1; i < c.words.size(); i += 2) looks.push_back(request_of(Op::type, c.words[i]));
@@ -240,7 +240,7 @@ std::optional<std::string> read_msetex(const Conversation& c, std::vector<Reques
 }
 
 // Outside a transaction, this coroutine makes only one round of requests.
-Routine msetex(Conversation& c, const Node&) {
+Task<> msetex(Conversation& c, const Node&) {
   std::vector<Request> sets;
   if (const auto fault = read_msetex(c, sets)) co_return c.reply.error(*fault);
   const Condition condition = sets.front().condition;

@@ -84,7 +84,7 @@ std::optional<Failure> add_watches(Conversation& c, const Node& node, std::vecto
   return std::nullopt;
 }
 
-Routine watch(Conversation& c, const Node& node) {
+Task<> watch(Conversation& c, const Node& node) {
   if (c.watched == nullptr || !node.takes_transactions()) {
     c.reply.error(c.watched == nullptr ? "ERR WATCH inside MULTI is not allowed"
                                        : Failure(ErrorCode::not_offered, kNoWatchYet));

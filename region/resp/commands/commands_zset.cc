@@ -72,11 +72,11 @@ std::optional<Request> parse_zadd(Conversation& c) {
   return request;
 }
 
-Routine zadd(Conversation& c, const Node&) { return add_scores(c, parse_zadd(c)); }
+Task<> zadd(Conversation& c, const Node&) { return add_scores(c, parse_zadd(c)); }
 
 }  // namespace
 
-Routine add_scores(Conversation& c, std::optional<Request> request) {
+Task<> add_scores(Conversation& c, std::optional<Request> request) {
   if (!request) co_return;
   if (request->op == Op::zincrby || (region::arg::ZaddOptions::of(*request) & region::kIncrement) != 0) {
     const bool has_conditions = request->op == Op::zadd_if;
@@ -112,7 +112,7 @@ constexpr int64_t kRemovedAtomicallyMax = 300'000;
 
 // Each response names the remaining range, until all is removed. If the command can still become a
 // transaction, its first request removes either the whole range or nothing.
-Routine remove_range(Conversation& c, const char* kind) {
+Task<> remove_range(Conversation& c, const char* kind) {
   Request next = request_of(Op::zremrange, c.words[1]);
   const auto limit = static_cast<int64_t>(portion_size(c));
   if (const char* error = add_range(next, kind, c.words[2], c.words[3])) {
@@ -140,9 +140,9 @@ Routine remove_range(Conversation& c, const char* kind) {
   }
   c.reply.integer(count);
 }
-Routine zremrangebyrank(Conversation& c, const Node&) { return remove_range(c, region::kByRank); }
-Routine zremrangebyscore(Conversation& c, const Node&) { return remove_range(c, region::kByScore); }
-Routine zremrangebylex(Conversation& c, const Node&) { return remove_range(c, region::kByLex); }
+Task<> zremrangebyrank(Conversation& c, const Node&) { return remove_range(c, region::kByRank); }
+Task<> zremrangebyscore(Conversation& c, const Node&) { return remove_range(c, region::kByScore); }
+Task<> zremrangebylex(Conversation& c, const Node&) { return remove_range(c, region::kByLex); }
 
 // Without a count, the reply is flat in version 3 of the protocol, too.
 void render_popped_members(Writer& reply, Response&& response, int64_t has_count) {
@@ -207,21 +207,21 @@ void zrevrank(Call& call) { ask_for_rank(call, true); }
 
 // -- Reading many members
 
-Routine show_range(Conversation& c, RangeForm form) {
+Task<> show_range(Conversation& c, RangeForm form) {
   std::optional<RangeQuery> query = parse_range_query(c.words.from(1), form, c.reply);
   if (!query) co_return;
   c.asks_again = !query->is_short;
   Response all = co_await c.ask_pages(std::move(query->request));
   if (!c.failed(all)) write_members(c.reply, std::move(all.values), query->with_scores);
 }
-Routine zrange(Conversation& c, const Node&) { return show_range(c, {}); }
-Routine zrevrange(Conversation& c, const Node&) { return show_range(c, {region::kByRank, true}); }
-Routine zrangebyscore(Conversation& c, const Node&) { return show_range(c, {region::kByScore, false}); }
-Routine zrevrangebyscore(Conversation& c, const Node&) { return show_range(c, {region::kByScore, true}); }
-Routine zrangebylex(Conversation& c, const Node&) { return show_range(c, {region::kByLex, false}); }
-Routine zrevrangebylex(Conversation& c, const Node&) { return show_range(c, {region::kByLex, true}); }
+Task<> zrange(Conversation& c, const Node&) { return show_range(c, {}); }
+Task<> zrevrange(Conversation& c, const Node&) { return show_range(c, {region::kByRank, true}); }
+Task<> zrangebyscore(Conversation& c, const Node&) { return show_range(c, {region::kByScore, false}); }
+Task<> zrevrangebyscore(Conversation& c, const Node&) { return show_range(c, {region::kByScore, true}); }
+Task<> zrangebylex(Conversation& c, const Node&) { return show_range(c, {region::kByLex, false}); }
+Task<> zrevrangebylex(Conversation& c, const Node&) { return show_range(c, {region::kByLex, true}); }
 
-Routine zscan(Conversation& c, const Node&) { return scan_items(c, Op::zscan, redis_score); }
+Task<> zscan(Conversation& c, const Node&) { return scan_items(c, Op::zscan, redis_score); }
 
 // Draws `count` times from the sorted set of which `sample` has some members in random order. A draw repeats
 // a member as often as it would among all members. Returns false if the result is too large.
@@ -242,7 +242,7 @@ bool draw_with_repetition(Response& sample, int64_t count, Prng& random) {
 }
 
 // A negative count allows members to repeat. The members are then drawn from a sample.
-Routine zrandmember(Conversation& c, const Node& node) {
+Task<> zrandmember(Conversation& c, const Node& node) {
   constexpr int64_t kAmongMin = 1000, kAmongMax = 20'000, kAmongLarge = 200;
   const bool with_scores = c.words.size() == 4;
   const std::optional<int64_t> count = c.words.size() > 2 ? parse_number(c.words[2]) : 1;

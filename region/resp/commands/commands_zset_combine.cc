@@ -91,7 +91,7 @@ void move_scores(Scores& scores, ResultStore& out) {
   }
 }
 
-Routine combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
+Task<> combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
   ScoredQuery query;
   if (const std::string error = parse_combination(c.words, how, to, query); !error.empty()) {
     c.reply.error(error);
@@ -118,7 +118,7 @@ Routine combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
 }
 
 template <SetOperation how, Destination to>
-Routine zcombine(Conversation& c, const Node&) {
+Task<> zcombine(Conversation& c, const Node&) {
   return combine_sorted_sets(c, how, to);
 }
 
@@ -126,7 +126,7 @@ Request count_of_range(const Request& range) {
   return {.op = Op::zcount, .key = range.key, .args = {range.args.begin(), range.args.begin() + 3}};
 }
 
-Routine zrangestore(Conversation& c, const Node&) {
+Task<> zrangestore(Conversation& c, const Node&) {
   const RangeForm form{.takes_with_scores = false};
   std::optional<RangeQuery> query = parse_range_query(c.words.from(2), form, c.reply);
   if (!query) co_return;

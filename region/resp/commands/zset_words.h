@@ -19,7 +19,7 @@ std::optional<double> parse_score_word(BytesView word);
 std::optional<Bytes> parse_increment_word(BytesView word);
 
 // Sends the request of ZADD or GEOADD, in portions if it is large. Without a request, it does nothing.
-Routine add_scores(Conversation& c, std::optional<Request> request);
+Task<> add_scores(Conversation& c, std::optional<Request> request);
 
 // Appends the three arguments of a range. Returns the error for invalid bounds, or nullptr.
 const char* add_range(region::Request& request, const char* kind, BytesView low, BytesView high);

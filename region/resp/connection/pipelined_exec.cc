@@ -17,19 +17,13 @@ constexpr size_t kPipelinedCommandsMax = 64, kPipelinedBytesMax = 64U << 10;
 constexpr size_t kReplyBytesOfTurn = 1U << 20;
 
 // Every request after the first publishes a message or fetches replies, and waits for its turn.
-Routine run_in_pipeline(Conversation& c, std::unique_ptr<Execution> execution) {
-  for (bool has_asked = false; !execution->is_written();) {
-    if (c.output.size() > kReplyBytesOfTurn) {
-      c.awaits_turn = true;
-      co_await c.ask(request_of(Op::ping, {}));
-    }
+Task<> run_in_pipeline(Conversation& c, std::unique_ptr<Execution> execution) {
+  c.takes_turns = true;
+  while (!execution->is_written()) {
+    if (c.output.size() > kReplyBytesOfTurn) co_await c.ask(request_of(Op::ping, {}));
     if (execution->write_next(c.output)) continue;
     execution->begin_step(true);
-    // The step asks through this conversation, and the answer resumes this coroutine in the step's place.
-    for (Routine step = execution->routine(c); step.proceed();) {
-      c.awaits_turn = std::exchange(has_asked, true);
-      co_await std::suspend_always();
-    }
+    co_await execution->routine(c);
     execution->end_step({}, false, {});
   }
 }
@@ -61,7 +55,7 @@ std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Nod
   return group;
 }
 
-Routine begin_pipelined_exec(Conversation& c, Session& session, const Node& node) {
+Task<> begin_pipelined_exec(Conversation& c, Session& session, const Node& node) {
   c.names_databases = true;
   for (const QueuedCommand& queued : session.queued->commands()) {
     c.writes = c.writes || queued.command->has(Command::kWrite);

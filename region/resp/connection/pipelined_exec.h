@@ -11,6 +11,6 @@ namespace atolldb::resp {
 // Returns the name of the group if the session's queued commands take effect with a single request.
 std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Node& node);
 // Takes those commands from the session.
-Routine begin_pipelined_exec(Conversation& c, Session& session, const Node& node);
+Task<> begin_pipelined_exec(Conversation& c, Session& session, const Node& node);
 
 }  // namespace atolldb::resp

@@ -141,7 +141,7 @@ struct Command {
   const char* group;
   const char* summary;
   void (*run)(Call& call);
-  Routine (*routine)(Conversation& conversation, const Node& node) = nullptr;
+  Task<> (*routine)(Conversation& conversation, const Node& node) = nullptr;
   std::span<const Subcommand> subcommands = {};
   // Returns the further flags that these arguments give the command. The arguments fit the arity.
   uint64_t (*flags_with)(std::span<const BytesView> words) = nullptr;

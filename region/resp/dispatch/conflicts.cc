@@ -60,7 +60,7 @@ std::optional<Wanted> wanted_of(Conversation& c) {
   return out;
 }
 
-Routine list(Conversation& c, const Node& node) {
+Task<> list(Conversation& c, const Node& node) {
   const auto wanted = wanted_of(c);
   if (!wanted) co_return;
   std::vector<ConflictEntry> found;
@@ -90,7 +90,7 @@ Routine list(Conversation& c, const Node& node) {
 }
 
 // Runs GET, RESTORE or DROP for one id. RESTORE and DROP reply 1, or 0 if the conflict no longer exists.
-Routine one(Conversation& c, const Node& node) {
+Task<> one(Conversation& c, const Node& node) {
   if (c.words.size() != 3) {
     c.reply.error(kUsage);
     co_return;
@@ -137,7 +137,7 @@ Routine one(Conversation& c, const Node& node) {
   c.reply.integer(done.number);
 }
 
-Routine deny_conflicts(Conversation& c) {
+Task<> deny_conflicts(Conversation& c) {
   co_return c.reply.error(Failure(ErrorCode::no_permission,
                                   "this user has no permissions to run the 'select' command, which "
                                   "ATOLL.CONFLICTS needs because it covers all databases"));
@@ -145,7 +145,7 @@ Routine deny_conflicts(Conversation& c) {
 
 }  // namespace
 
-Routine conflicts(Conversation& conversation, const Node& node) {
+Task<> conflicts(Conversation& conversation, const Node& node) {
   if (!may_select(*node.access, conversation.who)) return deny_conflicts(conversation);
   conversation.names_databases = true;  // The conflicts of all databases are listed.
   const auto& words = conversation.words;

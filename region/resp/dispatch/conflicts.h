@@ -5,6 +5,6 @@
 
 namespace atolldb::resp {
 
-Routine conflicts(Conversation& conversation, const Node& node);
+Task<> conflicts(Conversation& conversation, const Node& node);
 
 }  // namespace atolldb::resp

@@ -10,9 +10,9 @@
 
 namespace atolldb::resp {
 
-void Conversation::run(Routine&& routine) {
-  routine_.emplace(std::move(routine));
-  routine_->resume();
+void Conversation::run(Task<>&& task) {
+  task_.emplace(std::move(task));
+  task_->begin();
 }
 
 namespace {
@@ -73,7 +73,7 @@ void Conversation::answer(uint32_t number, region::Response&& response) {
   if (++answered_ < asked_.size()) return;
   asked_.clear();
   sent_ = answered_ = 0;
-  routine_->resume();
+  asking_.resume();
 }
 
 // Returns false after the last page, which then gets the values of all pages.

@@ -1,7 +1,7 @@
 #pragma once
 // Commands that take several requests, as coroutines: each is written as if it waited for its answers.
 //
-//   Routine rename(Conversation& c) {
+//   Task<> rename(Conversation& c) {
 //     Response value = co_await c.ask(get(c.words[1]));
 //     if (c.failed(value)) co_return;
 //     ...
@@ -12,7 +12,6 @@
 // requests, sends them, and passes in each response. Everything runs on one thread.
 
 #include <coroutine>
-#include <exception>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -26,6 +25,7 @@
 #include "region/request/request_access.h"
 #include "region/resp/dispatch/group_call.h"
 #include "region/resp/dispatch/render.h"
+#include "region/resp/dispatch/task.h"
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/protocol/output.h"
 #include "region/resp/protocol/room.h"
@@ -43,40 +43,6 @@ struct WatchedKeys;
 // Each command with the flag Command::kEnqueues has a kind of its own, from `first_own` on.
 enum class EntryKind : uint8_t { none, script, list_move, message, first_own };
 inline constexpr size_t kEntryKinds = 15;
-
-// The coroutine of one command. Destroying a Routine cancels the coroutine wherever it is suspended.
-class Routine {
- public:
-  struct promise_type {
-    Routine get_return_object() { return Routine(std::coroutine_handle<promise_type>::from_promise(*this)); }
-    std::suspend_always initial_suspend() noexcept { return {}; }
-    std::suspend_always final_suspend() noexcept { return {}; }
-    void return_void() {}
-    void unhandled_exception() { std::terminate(); }
-  };
-
-  explicit Routine(std::coroutine_handle<promise_type> handle) : handle_(handle) {}
-  Routine(Routine&& other) noexcept : handle_(std::exchange(other.handle_, nullptr)) {}
-  Routine& operator=(Routine&& other) noexcept {
-    std::swap(handle_, other.handle_);
-    return *this;
-  }
-  ~Routine() {
-    if (handle_) handle_.destroy();
-  }
-  bool done() const { return handle_.done(); }
-  void resume() { handle_.resume(); }
-  // Runs a routine inside another routine of the same conversation, and returns false when it has ended:
-  //
-  //   for (Routine inner = lock_keys(c); inner.proceed();) co_await std::suspend_always();
-  bool proceed() {
-    resume();
-    return !done();
-  }
-
- private:
-  std::coroutine_handle<promise_type> handle_;
-};
 
 class Conversation {
   const std::vector<Bytes> command_;
@@ -123,6 +89,7 @@ class Conversation {
   // If true, the coroutine publishes its script's messages. Otherwise they stay in the reply, for EXEC.
   bool publishes = false;
   bool awaits_turn = false;    // The next requests wait until all earlier commands are answered.
+  bool takes_turns = false;    // All requests after the first round await their turn.
   bool starts_again = false;   // The request that awaits its turn must also precede all later commands.
   uint8_t database = 0;        // the connection's database
   bool is_buffered = false;    // The command runs at the port, but writes to the drafts of locked keys.
@@ -153,7 +120,7 @@ class Conversation {
     struct Awaiter {
       Conversation& c;
       bool await_ready() const { return c.asked_.empty(); }
-      void await_suspend(std::coroutine_handle<>) {}
+      void await_suspend(std::coroutine_handle<> asking) { c.suspend(asking); }
       std::vector<region::Response> await_resume() { return std::exchange(c.answers_, {}); }
     };
     begin(std::move(requests));
@@ -163,7 +130,7 @@ class Conversation {
     struct Awaiter {
       Conversation& c;
       bool await_ready() const { return false; }
-      void await_suspend(std::coroutine_handle<>) {}
+      void await_suspend(std::coroutine_handle<> asking) { c.suspend(asking); }
       region::Response await_resume() {
         region::Response answer = std::move(c.answers_.front());
         c.answers_.clear();
@@ -216,7 +183,7 @@ class Conversation {
   bool any_write_failed(const std::vector<region::Response>& responses, bool some_done_before = false);
 
   // -- The driver's interface
-  void run(Routine&& routine);
+  void run(Task<>&& task);
   // Requests to send, each with its number.
   struct Asked {
     uint32_t number;
@@ -225,7 +192,7 @@ class Conversation {
   std::vector<Asked> take_asked();
   // Each number is answered once.
   void answer(uint32_t number, region::Response&& response);
-  bool done() const { return routine_->done(); }
+  bool done() const { return task_->done(); }
   bool is_at_first_request() const { return questions_ == 1 && asked_.size() == 1; }
   bool is_past_first_question() const { return questions_ > 1; }
   // Returns whether there are requests that take_asked() has not returned yet.
@@ -239,6 +206,10 @@ class Conversation {
   };
 
   void begin(std::vector<region::Request>&& requests);
+  void suspend(std::coroutine_handle<> asking) {
+    awaits_turn |= takes_turns && asking_;
+    asking_ = asking;
+  }
   bool ask_next_page(Response& page);
   // Replaces a response with an error if it exceeds the memory limits.
   void bound(const region::Request& request, region::Response& response);
@@ -247,7 +218,8 @@ class Conversation {
   std::string why_too_large() const;
   void remove_left_out(const region::Request& request, region::Response& page) const;
 
-  std::optional<Routine> routine_;
+  std::optional<Task<>> task_;
+  std::coroutine_handle<> asking_;  // This task has made the latest requests. It may be nested in `task_`.
   std::unique_ptr<Paging> paging_;  // This is set during ask_pages().
   std::vector<region::Request> asked_;
   std::vector<region::Response> answers_;

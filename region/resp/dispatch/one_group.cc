@@ -103,7 +103,7 @@ bool splits_after(const Conversation& c, const Response& response) {
 
 // The delete of a single key has no size limit (rule 90), and neither has a removal in portions. A store
 // goes on as its ordinary coroutine, as it does when it is sent alone (Execution::next_attempt()).
-Routine run_at_coordinator(Conversation& c, const Node& node) {
+Task<> run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
   // The rights have been checked, and the user may only read some of the keys.
   const region::Who user = std::exchange(c.who, region::kNodeItself);
@@ -112,7 +112,7 @@ Routine run_at_coordinator(Conversation& c, const Node& node) {
   if (!splits_after(c, response)) co_return write_last_reply(c, std::move(response));
   if (const Command& command = *find_command(c.words.front()); !command.has(Command::kEachKey)) {
     c.may_restart = false;
-    for (Routine portions = command.routine(c, node); portions.proceed();) co_await std::suspend_always();
+    co_await command.routine(c, node);
     co_return;
   }
   int64_t deleted = 0;
@@ -127,7 +127,7 @@ Routine run_at_coordinator(Conversation& c, const Node& node) {
   c.reply.integer(deleted);
 }
 
-Routine run_checked(Conversation& c, const Node& node) {
+Task<> run_checked(Conversation& c, const Node& node) {
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   const Command& command = *find_command(words.front());
   if (command.has(Command::kPublishes) || !key_of_sole_group(command, words, c.database, node.placement))

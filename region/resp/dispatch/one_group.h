@@ -28,8 +28,8 @@ GroupCall call_of_command(const Conversation& c, const Node& node);
 void write_last_reply(Conversation& c, Response&& response);
 // Returns whether run_at_coordinator() goes on in several requests after this response to its transaction.
 bool splits_after(const Conversation& c, const Response& response);
-Routine run_at_coordinator(Conversation& c, const Node& node);
+Task<> run_at_coordinator(Conversation& c, const Node& node);
 // Runs the command with its session's write checks (rule 58), or refuses the command.
-Routine run_checked(Conversation& c, const Node& node);
+Task<> run_checked(Conversation& c, const Node& node);
 
 }  // namespace atolldb::resp

@@ -18,7 +18,7 @@ using region::Outcome;
 constexpr auto kRemovedAtOnce = static_cast<int64_t>(kElementsAtOnceOnDraft);
 
 // An SPOP first draws its members, and then removes them like an SREM.
-Routine write_named_items(Conversation& c, Request whole, Render render, int64_t option) {
+Task<> write_named_items(Conversation& c, Request whole, Render render, int64_t option) {
   Response all;
   if (whole.op == Op::spop) {
     const auto count = std::min<int64_t>(region::arg::Count::of(whole), region::kElementsMax + 1);
@@ -50,7 +50,7 @@ Routine write_named_items(Conversation& c, Request whole, Render render, int64_t
 }
 
 // The refusal of a later portion discards the whole script or transaction.
-Routine pop_from_one_end(Conversation& c, Request whole, Render render, int64_t option) {
+Task<> pop_from_one_end(Conversation& c, Request whole, Render render, int64_t option) {
   Response all;
   size_t bytes = 0;
   for (int64_t left = region::arg::Count::of(whole); left > 0; left -= kRemovedAtOnce) {
@@ -74,7 +74,7 @@ Routine pop_from_one_end(Conversation& c, Request whole, Render render, int64_t 
 }
 
 // A trim that removes few items, removes all items or is malformed stays one request.
-Routine trim_both_ends(Conversation& c, Request whole) {
+Task<> trim_both_ends(Conversation& c, Request whole) {
   Request count = request_of(Op::llen, c.words[1]);
   region::arg::IsInternalRead::set(count, true);
   const Response counted = co_await c.ask(std::move(count));
@@ -106,7 +106,7 @@ bool may_remove_many(const Request& request) {
                                        : request.op == Op::ltrim;
 }
 
-Routine in_portions(Conversation& c, Request&& whole, Render render, int64_t option) {
+Task<> in_portions(Conversation& c, Request&& whole, Render render, int64_t option) {
   if (whole.op == Op::ltrim) return trim_both_ends(c, std::move(whole));
   const auto split = pops_from_one_end(whole.op) ? pop_from_one_end : write_named_items;
   return split(c, std::move(whole), render, option);

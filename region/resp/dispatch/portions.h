@@ -29,7 +29,7 @@ inline bool comes_in_portions(const Command& command, size_t words) {
 // Returns whether the request may remove many items that it does not name. Only a write buffer can split it.
 bool may_remove_many(const Request& request);
 // Runs a handler's request of either kind in portions, and renders their combined response.
-Routine in_portions(Conversation& c, Request&& whole, Render render, int64_t option);
+Task<> in_portions(Conversation& c, Request&& whole, Render render, int64_t option);
 // Like Conversation::failed(), for a portion that follows so many members or fields that are done.
 bool portion_failed(Conversation& conversation, region::Response& portion, size_t done_before);
 Failure too_large_member(size_t bytes, BytesView key);

@@ -91,7 +91,7 @@ std::optional<ScanOptions> scan_options(Conversation& c, size_t first, Op op) {
   return out;
 }
 
-Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value)) {
+Task<> scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value)) {
   const auto options = scan_options(c, 2, op);
   if (!options) co_return;
   Request request = request_of(op, c.words[1]);

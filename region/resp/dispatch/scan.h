@@ -28,7 +28,7 @@ struct ScanOptions {
 std::optional<ScanOptions> scan_options(Conversation& c, size_t first, Op op);
 
 // Runs SSCAN, HSCAN or ZSCAN with the operation that reads a page. `show` converts the value of each item.
-Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value) = nullptr);
+Task<> scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value) = nullptr);
 
 // A cursor over keys is the upper 48 bits of a key's hash.
 inline constexpr uint64_t kKeyCursorMax = UINT64_MAX >> 16;

@@ -75,7 +75,7 @@ std::optional<Error> refusal_among(const TransactionPlan& plan, const LockedGrou
 
 }  // namespace
 
-Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step& step, LockedGroups& locked) {
+Task<> commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step& step, LockedGroups& locked) {
   if (renames_in_circle(plan, step)) {
     locked.failure =
         region::rejected(Failure(ErrorCode::not_offered,

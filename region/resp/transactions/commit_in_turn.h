@@ -12,7 +12,7 @@
 namespace atolldb::resp {
 
 // Requires: run() has succeeded for `step`.
-Routine commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step& step, LockedGroups& locked);
+Task<> commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step& step, LockedGroups& locked);
 // Returns a step for each group, which needs no lock. Requires: the step neither combines nor watches keys.
 std::vector<Step> steps_in_turn(const TransactionPlan& plan, const Step& step);
 

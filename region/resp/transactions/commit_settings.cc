@@ -91,12 +91,12 @@ std::optional<Protocol> protocol_chosen_by(const QueuedCommand& queued) {
   return queued.words[1] == "3" ? std::optional(Protocol::resp3) : std::nullopt;
 }
 
-Routine with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
-                                const Step& step, Consistency initial, Routine commit) {
+Task<> with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
+                               const Step& step, Consistency initial, Task<> commit) {
   Session& session = *c.session;
   SessionSettings before(session);
   anticipate_settings(c, node, plan, step, initial).apply_to(session);
-  while (commit.proceed()) co_await std::suspend_always();
+  co_await commit;
   // The session keeps only the timestamp of the commit itself.
   for (const region::SeenIn& own : session.seen)
     if (own.region == node.region_id) region::join(before.seen, own);

@@ -46,7 +46,7 @@ struct SessionSettings {
 
 // Runs `commit`, the routine of `step`, with the strictest settings that apply to any of the step's commands.
 // The session has had the settings `initial` before any of `step.settings` has run.
-Routine with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
-                                const Step& step, Consistency initial, Routine commit);
+Task<> with_strictest_settings(Conversation& c, const Node& node, const TransactionPlan& plan,
+                               const Step& step, Consistency initial, Task<> commit);
 
 }  // namespace atolldb::resp

@@ -124,8 +124,8 @@ std::unique_ptr<Execution> Execution::next_attempt(const Session& session) const
 }
 
 // The rights to the keys have been checked, and the user may not send the requests of a commit.
-Routine Execution::run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
-                              Output& reply) {
+Task<> Execution::run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
+                             Output& reply) {
   Writer writer(reply, c.reply.protocol(), *node.statistics);
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   auto transaction = std::make_shared<Transaction>(*node.room);
@@ -138,7 +138,7 @@ Routine Execution::run_within(Conversation& c, const Node& node, std::optional<K
   const region::Who user = std::exchange(c.who, region::kNodeItself);
   while (!execution.write_next(reply)) {
     execution.begin_step(true);
-    for (Routine step = execution.routine(c); step.proceed();) co_await std::suspend_always();
+    co_await execution.routine(c);
     execution.end_step({}, false, {});
   }
   c.who = user;
@@ -179,14 +179,14 @@ const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
   return nullptr;
 }
 
-Routine Execution::routine(Conversation& conversation) {
+Task<> Execution::routine(Conversation& conversation) {
   conversation.names_databases = true;
   if (running_.kind == Step::Kind::probe) return probe_scripts(conversation);
   if (running_.kind == Step::Kind::fetch) return fetch_replies(conversation);
   if (running_.kind == Step::Kind::publish) return publish_messages(conversation);
-  Routine commit = running_.kind == Step::Kind::trial   ? run_trial(conversation)
-                   : running_.kind == Step::Kind::group ? run_group(conversation)
-                                                        : run_groups(conversation);
+  Task<> commit = running_.kind == Step::Kind::trial   ? run_trial(conversation)
+                  : running_.kind == Step::Kind::group ? run_group(conversation)
+                                                       : run_groups(conversation);
   if (running_.settings.empty()) return commit;
   const Consistency initial = before_early_steps_.value_or(Consistency(*conversation.session));
   return with_strictest_settings(conversation, node_, plan_, running_, initial, std::move(commit));
@@ -269,7 +269,7 @@ void Execution::skip_steps() {
 }
 
 // Publishes the queued messages. Only PUBLISH reports a failure, because a script already has its reply.
-Routine Execution::publish_messages(Conversation& c) {
+Task<> Execution::publish_messages(Conversation& c) {
   TransactionMessages::Batch batch = messages_.take(c.session);
   std::vector<region::Response> responses = co_await c.ask_all(std::move(batch.requests));
   for (const auto& [command, request] : batch.commands) {
@@ -320,7 +320,7 @@ bool Execution::write_lone_reply(Output& output) {
 
 // -- One group
 
-Routine Execution::run_group(Conversation& c) {
+Task<> Execution::run_group(Conversation& c) {
   using region::TransactionFlag;
   const GroupCommands& group = running_.groups.front();
   if (region::Request lookup = lookup_of_texts(plan_, group, node_); !lookup.args.empty())
@@ -390,7 +390,7 @@ void Execution::end_portion(GroupReplies&& replies) {
 }
 
 // If replies are lost, no later step begins, because that step may delete what the replies have held.
-Routine Execution::fetch_replies(Conversation& c) {
+Task<> Execution::fetch_replies(Conversation& c) {
   GroupReplies replies = std::move(incomplete_.extract(incomplete_.begin()).mapped());
   region::Response response = co_await c.ask(replies.next_request());
   const bool has_come = response.outcome == region::Outcome::done;
@@ -408,24 +408,24 @@ Routine Execution::fetch_replies(Conversation& c) {
 
 // Leaves the last attempt in `locked`. An attempt for which `may_commit` returns false fails without an
 // effect.
-Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
-                                 bool (*may_commit)(const LockedGroups&)) {
+Task<> Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
+                                bool (*may_commit)(const LockedGroups&)) {
   const LockedGroups::Context context{plan_, node_, grant_, rights_, c.reply.protocol(), woken_for_};
   c.asked_at_once = kCommitRequestsAtOnce;
   c.renewals = [&locked] { return locked->renewals(); };
   bool keeps_groups_apart = false;
   for (int attempt = 1;; ++attempt) {
     locked.emplace(context, running_, c.random, keeps_groups_apart);
-    for (Routine running = locked->run(c, attempt == 1 && counts_commands); running.proceed();)
-      co_await std::suspend_always();
+    co_await locked->run(c, attempt == 1 && counts_commands);
     if (!locked->has_failed() && may_commit != nullptr && !may_commit(*locked))
       locked->failure = region::rejected(Errc::too_large, kNoRoomForReplies);
-    if (!locked->has_failed() && running_.kind != Step::Kind::trial)
-      for (Routine commit = locked->has_two_phases() ? commit_in_two_phases(c, *locked)
-                                                     : commit_in_turn(c, plan_, running_, *locked);
-           commit.proceed();)
-        co_await std::suspend_always();
-    for (Routine release = locked->release(c); release.proceed();) co_await std::suspend_always();
+    if (!locked->has_failed() && running_.kind != Step::Kind::trial) {
+      if (locked->has_two_phases())
+        co_await commit_in_two_phases(c, *locked);
+      else
+        co_await commit_in_turn(c, plan_, running_, *locked);
+    }
+    co_await locked->release(c);
     if (may_commit == nullptr && locked->has_joined_too_much())
       keeps_groups_apart = true;
     else if (!may_pass_next_time(*locked) || !retries_commit_ || attempt >= kCommitAttemptsMax)
@@ -434,9 +434,9 @@ Routine Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& l
   c.renewals = nullptr;
 }
 
-Routine Execution::run_trial(Conversation& c) {
+Task<> Execution::run_trial(Conversation& c) {
   std::optional<LockedGroups> locked;
-  for (Routine trial = commit_groups(c, locked, false); trial.proceed();) co_await std::suspend_always();
+  co_await commit_groups(c, locked, false);
   watch_failed_ = locked->has_failed_watch;
   if (locked->failure) stop(failure_of_commit(*locked->failure));
 }

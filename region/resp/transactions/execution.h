@@ -41,14 +41,14 @@ class Execution {
 
   // Runs the conversation's command once as a lone command, for a blocked client that may go on waiting.
   // `woken_for` is the key for which the client has been woken.
-  static Routine run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
-                            Output& reply);
+  static Task<> run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
+                           Output& reply);
 
   bool can_begin() const;
   // Requires: can_begin(). Returns the command that the connection is to run, or nullptr if the step is
   // executed by routine(). With `needs_coroutine`, that holds even for a single command on one key.
   const QueuedCommand* begin_step(bool needs_coroutine = false);
-  Routine routine(Conversation& conversation);
+  Task<> routine(Conversation& conversation);
   // Returns the sorted keys that the running step's command on all keys, such as DBSIZE, must skip because
   // another step handles them (left_out.h). The span is valid until that step ends.
   std::span<const KeyView> keys_left_out() const { return running_.left_out; }
@@ -81,7 +81,7 @@ class Execution {
 
   bool is_stopped() const { return stopped_by_.code != ErrorCode::none; }
   bool has_ended() const { return steps_.empty() && !is_running_ && messages_.empty(); }
-  Routine probe_scripts(Conversation& c);
+  Task<> probe_scripts(Conversation& c);
   void plan_steps();
   bool is_fetch_due() const;
   bool replies_must_wait(const GroupCommands& group) const;
@@ -94,20 +94,20 @@ class Execution {
   bool write_head(Output& output);
   bool write_lone_reply(Output& output);
 
-  Routine run_group(Conversation& c);
+  Task<> run_group(Conversation& c);
   bool postpone_sibling_reads(Prng& random);
-  Routine run_groups(Conversation& c);
-  Routine run_trial(Conversation& c);
-  Routine commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
-                        bool (*may_commit)(const LockedGroups&) = nullptr);
-  Routine lead_commit(Conversation& c, const SharedCommits::Member& leader);
+  Task<> run_groups(Conversation& c);
+  Task<> run_trial(Conversation& c);
+  Task<> commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
+                       bool (*may_commit)(const LockedGroups&) = nullptr);
+  Task<> lead_commit(Conversation& c, const SharedCommits::Member& leader);
   void take_shared_replies(SharedCommits::Member& member, Session& session);
   void end_groups(LockedGroups& locked);
   void take_replies(GroupReplies&& replies, Response&& response);
   void fail_group(GroupReplies& replies, const Failure& why);
   void end_portion(GroupReplies&& replies);
-  Routine fetch_replies(Conversation& c);
-  Routine publish_messages(Conversation& c);
+  Task<> fetch_replies(Conversation& c);
+  Task<> publish_messages(Conversation& c);
 
   const Node& node_;
   const Protocol protocol_;  // the connection's protocol at EXEC

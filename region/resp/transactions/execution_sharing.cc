@@ -43,7 +43,7 @@ bool has_small_replies(const LockedGroups& locked) {
 
 }  // namespace
 
-Routine Execution::run_groups(Conversation& c) {
+Task<> Execution::run_groups(Conversation& c) {
   const std::shared_ptr<SharedCommits> commits = node_.shared_commits;
   std::optional<SharedCommits::Ticket> ticket;
   if (commits && may_share_ && node_.commits_across_groups())
@@ -51,38 +51,33 @@ Routine Execution::run_groups(Conversation& c) {
       ticket.emplace(*commits, std::move(*member), *node_.statistics);
   if (ticket && ticket->waits()) co_await c.await_other_connection();
   if (ticket && !ticket->member().riders.empty()) {
-    for (Routine leading = lead_commit(c, ticket->member()); leading.proceed();)
-      co_await std::suspend_always();
+    co_await lead_commit(c, ticket->member());
     if (std::ranges::any_of(ticket->member().members, lacks_answer)) ticket->dismiss();
     if (ticket->member().state != Member::State::answered) ticket.reset();
   }
   if (ticket && ticket->member().state == Member::State::answered)
     co_return take_shared_replies(ticket->member(), *c.session);
   std::optional<LockedGroups> locked;
-  for (Routine commit = commit_groups(c, locked, !plan_.is_lone()); commit.proceed();)
-    co_await std::suspend_always();
+  co_await commit_groups(c, locked, !plan_.is_lone());
   if (ticket && locked->failure) ticket->dismiss();
   end_groups(*locked);
 }
 
 // Answers nobody if the commit has failed without an effect, because one member may be the cause. A member
 // that only reads is not answered by an unknown outcome either.
-Routine Execution::lead_commit(Conversation& c, const Member& leader) {
+Task<> Execution::lead_commit(Conversation& c, const Member& leader) {
   std::shared_ptr<const Transaction> joined = join_commands(leader.members, *node_.room);
   if (!joined) co_return;
   Execution shared(std::move(joined), {}, false, true, *c.session, node_);
   if (shared.steps_.size() != 1 || shared.steps_.front().kind != Step::Kind::groups) co_return;
   shared.begin_step();
   std::optional<LockedGroups> locked;
-  for (Routine commit = shared.commit_groups(c, locked, !plan_.is_lone(), has_small_replies);
-       commit.proceed();)
-    co_await std::suspend_always();
+  co_await shared.commit_groups(c, locked, !plan_.is_lone(), has_small_replies);
   if (locked->failure &&
       (locked->failure->outcome == region::Outcome::rejected || canary("riders_repeat_unknown_commit")))
     co_return;
   shared.end_groups(*locked);
-  while (!shared.incomplete_.empty())
-    for (Routine fetch = shared.fetch_replies(c); fetch.proceed();) co_await std::suspend_always();
+  while (!shared.incomplete_.empty()) co_await shared.fetch_replies(c);
   for (Member* member : leader.members) {
     member->replies.resize(member->commands.size());
     for (Output& reply : member->replies) shared.replies_.write_next(reply);

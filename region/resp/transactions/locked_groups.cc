@@ -100,26 +100,27 @@ bool LockedGroups::has_joined_too_much() const {
          std::ranges::none_of(participants, has_ended);
 }
 
-Routine LockedGroups::run(Conversation& c, bool counts_commands) {
+Task<> LockedGroups::run(Conversation& c, bool counts_commands) {
   for (const GroupCommands& commands : step_.groups)
     if (Request lookup = lookup_of_texts(context_.plan, commands, context_.node); !lookup.args.empty())
       co_await c.ask(std::move(lookup));
-  for (Routine locking = lock_all(c); locking.proceed();) co_await std::suspend_always();
+  co_await lock_all(c);
   for (std::span<const uint32_t> left = step_.combining; !left.empty() && !has_failed();) {
     const std::span<const uint32_t> next = left.first(count_commuting(context_.plan, left));
     left = left.subspan(next.size());
     const std::optional<Protocol> chosen = protocol_chosen_by(context_.plan.commands()[next.front()]);
-    for (Routine running = chosen ? run_before(c, next.front()) : run_combining(c, next, counts_commands);
-         running.proceed();)
-      co_await std::suspend_always();
+    if (chosen)
+      co_await run_before(c, next.front());
+    else
+      co_await run_combining(c, next, counts_commands);
     protocol_ = chosen.value_or(protocol_);
   }
   if (has_failed() || step_.combining.empty()) co_return;
-  for (Routine running = run_before(c, UINT32_MAX); running.proceed();) co_await std::suspend_always();
+  co_await run_before(c, UINT32_MAX);
 }
 
 // Runs the unsent commands whose indexes are below `end`.
-Routine LockedGroups::run_before(Conversation& c, uint32_t end) {
+Task<> LockedGroups::run_before(Conversation& c, uint32_t end) {
   std::vector<Participant*> unfinished;
   std::vector<Request> rest;
   for (Participant& participant : participants) {
@@ -139,7 +140,7 @@ Routine LockedGroups::run_before(Conversation& c, uint32_t end) {
 //
 // The first round stops at a participant that was busy a moment ago. A later lock would most likely have
 // to be given up, and would delay the transaction whose turn it is.
-Routine LockedGroups::lock_all(Conversation& c) {
+Task<> LockedGroups::lock_all(Conversation& c) {
   std::vector<Request> requests;  // The requests that give up locks come first.
   const uint32_t first_hello = first_change_of_protocol(context_.plan, step_);
   size_t awaited = first_recently_busy();
@@ -219,8 +220,7 @@ struct LockedGroups::Carrier {
 
 // Commands that run side by side share one request for each group and round. The requests of a single command
 // travel separately, because each may have a large response.
-Routine LockedGroups::run_combining(Conversation& c, std::span<const uint32_t> indexes,
-                                    bool counts_commands) {
+Task<> LockedGroups::run_combining(Conversation& c, std::span<const uint32_t> indexes, bool counts_commands) {
   const Node& node = context_.node;
   std::vector<Combining> commands(indexes.size());
   for (size_t i = 0; i < indexes.size(); ++i) {
@@ -385,7 +385,7 @@ Request LockedGroups::request_to_unlock(const Participant& participant, region::
 }
 
 // If a request fails, the lock expires, and a prepared group learns the outcome from the deciding group.
-Routine LockedGroups::release(Conversation& c) {
+Task<> LockedGroups::release(Conversation& c) {
   const bool has_aborted = has_failed_watch || (failure && failure->outcome == region::Outcome::rejected);
   std::vector<Request> requests;
   for (Participant& participant : participants)

@@ -54,13 +54,13 @@ class LockedGroups {
 
   // Returns false while the cluster has nodes that cannot prepare updates.
   bool has_two_phases() const { return has_two_phases_; }
-  Routine run(Conversation& c, bool counts_commands);
+  Task<> run(Conversation& c, bool counts_commands);
   // Returns the request that ends the participant's lock, and that gets the commands' replies.
   Request last_request(Participant& participant, const region::CommitStep& step = {});
   // Takes the response to that request. Returns false, and records why, unless the request has succeeded.
   bool accept_last(Participant& participant, Response&& response);
   // Ends the remaining locks, and drops the prepared updates unless the transaction may have committed.
-  Routine release(Conversation& c);
+  Task<> release(Conversation& c);
   // Returns the requests that extend the locks, for one tick. Their responses can be ignored.
   std::vector<Request> renewals();
   bool has_failed() const { return failure || has_failed_watch; }
@@ -78,11 +78,11 @@ class LockedGroups {
   struct Combining;
   struct Carrier;
 
-  Routine lock_all(Conversation& c);
+  Task<> lock_all(Conversation& c);
   size_t first_recently_busy() const;
   void note_busy(const Participant& participant) const;
-  Routine run_before(Conversation& c, uint32_t end);
-  Routine run_combining(Conversation& c, std::span<const uint32_t> indexes, bool counts_commands);
+  Task<> run_before(Conversation& c, uint32_t end);
+  Task<> run_combining(Conversation& c, std::span<const uint32_t> indexes, bool counts_commands);
   std::vector<Carrier> next_round(std::span<Combining> commands);
   bool deliver(const Carrier& carrier, Response&& response);
   Request request_for(const Participant& participant, GroupCall&& call,
@@ -112,6 +112,6 @@ class LockedGroups {
 };
 
 // Commits all participants or none. Requires: run() has succeeded, and has_two_phases().
-Routine commit_in_two_phases(Conversation& c, LockedGroups& locked);
+Task<> commit_in_two_phases(Conversation& c, LockedGroups& locked);
 
 }  // namespace atolldb::resp

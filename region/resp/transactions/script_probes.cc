@@ -64,7 +64,7 @@ std::vector<KeyView> TransactionPlan::keys_of(uint32_t command) const {
 }
 
 // A script that is unknown, or that fails before it uses a key, gets its error when its step runs.
-Routine Execution::probe_scripts(Conversation& c) {
+Task<> Execution::probe_scripts(Conversation& c) {
   SourcesByDigest sources = queued_sources(plan_);
   const std::vector<uint32_t> scripts = plan_.scripts_to_probe(node_);
   for (const uint32_t index : scripts) {

@@ -32,7 +32,7 @@ Participant* choose_decider(LockedGroups& locked) {
 }
 
 // Only the outcome of the decision can be unknown, because nothing takes effect without it.
-Routine decide(Conversation& c, LockedGroups& locked, Participant& decider) {
+Task<> decide(Conversation& c, LockedGroups& locked, Participant& decider) {
   region::CommitStep step;
   for (const Participant& participant : locked.participants)
     if (participant.may_be_prepared) step.peers.emplace_back(participant.commands->key);
@@ -47,7 +47,7 @@ Routine decide(Conversation& c, LockedGroups& locked, Participant& decider) {
 
 }  // namespace
 
-Routine commit_in_two_phases(Conversation& c, LockedGroups& locked) {
+Task<> commit_in_two_phases(Conversation& c, LockedGroups& locked) {
   Participant* const decider = choose_decider(locked);
   region::CommitStep preparing{region::CommitRole::prepare};
   if (decider != nullptr) preparing.peers.emplace_back(decider->commands->key);
@@ -61,8 +61,7 @@ Routine commit_in_two_phases(Conversation& c, LockedGroups& locked) {
   }
   std::vector<Response> responses = co_await c.ask_all(std::move(requests));
   for (size_t i = 0; i < asked.size(); ++i) locked.accept_last(*asked[i], std::move(responses[i]));
-  if (decider != nullptr && !locked.has_failed())
-    for (Routine deciding = decide(c, locked, *decider); deciding.proceed();) co_await std::suspend_always();
+  if (decider != nullptr && !locked.has_failed()) co_await decide(c, locked, *decider);
   if (!locked.has_failed()) co_return;
   for (Participant& participant : locked.participants) participant.response.reset();
 }

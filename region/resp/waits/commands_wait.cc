@@ -45,7 +45,7 @@ std::optional<Failure> fault_of_wait(const Conversation& c, const Node& node, Wa
 
 // As in Redis, the coordinator does not count as a replica.
 template <WaitCommand kCommand>
-Routine wait_for_copies(Conversation& c, const Node& node) {
+Task<> wait_for_copies(Conversation& c, const Node& node) {
   constexpr bool kOfReplicas = kCommand != WaitCommand::regions;
   constexpr int64_t kUncounted = kOfReplicas ? 1 : 0;
   if (const auto fault = fault_of_wait(c, node, kCommand)) co_return c.reply.error(*fault);
