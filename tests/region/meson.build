@@ -19,7 +19,7 @@ region_tests = {
   'lists in one thread': ['lists', 'woken_moves'],
   'backups in one thread': ['backup', 'change_pages', 'partial_expiry'],
   'scripts in one thread': ['script_groups', 'scripts'],
-  'transactions in one thread': ['large_copies', 'large_keys', 'lone_commands', 'set_moves', 'transaction_keys', 'transaction_limits', 'transaction_sizes', 'transactions'],
+  'transactions in one thread': ['each_group', 'large_copies', 'large_keys', 'lone_commands', 'set_moves', 'transaction_keys', 'transaction_limits', 'transaction_sizes', 'transactions'],
   'races in one thread': ['races'],
   'commits across groups in one thread': ['commits'],
 }

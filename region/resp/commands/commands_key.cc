@@ -7,6 +7,7 @@
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/commands/string_ranges.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/each_group.h"
 #include "region/resp/dispatch/key_walk.h"
 #include "region/resp/dispatch/repeated_reads.h"
 #include "region/resp/dispatch/scan.h"
@@ -24,18 +25,18 @@ std::vector<Request> one_each(Op op, const Words<Bytes>& words) {
   return requests;
 }
 
-Task<> del(Conversation& c, const Node&) {
-  const std::vector<Response> done = co_await c.ask_all(one_each(Op::del, c.words));
+Task<> del(Conversation& c, const Node& node) {
+  const std::vector<Response> done = co_await ask_each_group(c, node, one_each(Op::del, c.words));
   if (c.any_write_failed(done)) co_return;
   int64_t deleted = 0;
   for (const Response& one : done) deleted += one.number;
   c.reply.integer(deleted);
 }
 
-Task<> exists(Conversation& c, const Node&) {
+Task<> exists(Conversation& c, const Node& node) {
   std::vector<Request> requests = one_each(Op::type, c.words);
   const auto copies = static_cast<int64_t>(merge_repeated_reads(requests));
-  const std::vector<Response> found = co_await c.ask_all(std::move(requests));
+  const std::vector<Response> found = co_await ask_each_group(c, node, std::move(requests));
   if (c.any_failed(found)) co_return;
   c.reply.integer(copies * std::ranges::count_if(found, &Response::found));
 }

@@ -21,8 +21,7 @@ void render_memberships(Writer& reply, Response&& response, int64_t) {
 
 using Members = std::set<Bytes>;
 
-// Takes the next page of a set. Returns false after replying with an error. The caller has to loop around
-// `ask` itself, because one Task<> cannot call another.
+// Takes the next page of a set. Returns false after replying with an error.
 bool take_page(Conversation& c, Response&& page, Members& members, Request& next) {
   if (c.failed(page)) return false;
   c.keep(page);

@@ -11,6 +11,7 @@
 #include "region/resp/commands/string_ranges.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/each_group.h"
 #include "region/resp/dispatch/repeated_reads.h"
 #include "region/resp/protocol/expiry.h"
 
@@ -148,11 +149,11 @@ Task<> getrange(Conversation& c, const Node& node) {
   if (!c.failed(value)) c.reply.bulk(range.bytes_in(value));
 }
 
-Task<> mget(Conversation& c, const Node&) {
+Task<> mget(Conversation& c, const Node& node) {
   std::vector<Request> requests;
   for (size_t i = 1; i < c.words.size(); ++i) requests.push_back(request_of(Op::get, c.words[i]));
   const size_t copies = merge_repeated_reads(requests);
-  std::vector<Response> values = co_await c.ask_all(std::move(requests));
+  std::vector<Response> values = co_await ask_each_group(c, node, std::move(requests));
   for (const Response& value : values)
     if (value.code != Errc::wrong_type && c.failed(value)) co_return;
   if (copies > 1) {
@@ -185,9 +186,9 @@ std::vector<Request> once_for_each_key(std::vector<Request> sets) {
   return once;
 }
 
-Task<> mset(Conversation& c, const Node&) {
+Task<> mset(Conversation& c, const Node& node) {
   if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
-  const std::vector<Response> done = co_await c.ask_all(sets_of(c.words));
+  const std::vector<Response> done = co_await ask_each_group(c, node, sets_of(c.words));
   if (!c.any_write_failed(done)) c.reply.ok();
 }
 

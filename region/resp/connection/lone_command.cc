@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/resp/connection/request_order.h"
+#include "region/resp/dispatch/each_group.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/transactions/key_commands.h"
@@ -66,7 +67,10 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
                        is_large_zadd(command, words) || stores_into_source(command, words) ||
                        repeats_its_key(command, words) ||
                        moves_or_stores_across_groups(command, words, session, node);
-  return is_lone ? Isolation::lone_command : Isolation::none;
+  if (is_lone) return Isolation::lone_command;
+  const bool calls_groups = repeats_one_of_its_groups(command, words, session.database, node.placement) &&
+                            node.has_format_15() && !prefers_availability(command, words, session, node);
+  return calls_groups ? Isolation::each_group : Isolation::none;
 }
 
 // An older coordinator would let a joined command take the item that its bundle has pushed for a blocked

@@ -19,6 +19,7 @@ inline constexpr uint32_t kLonePatienceMs = 30'000;
 enum class Isolation : uint8_t {
   none,         // The command begins as its ordinary coroutine.
   one_request,  // It runs at the coordinator of its group, as a part of its pipeline (dispatch/one_group.h).
+  each_group,   // Its coroutine makes one such request for each group (dispatch/each_group.h).
   lone_command,
 };
 // Returns what a coroutine needs in order to be atomic, as far as its arguments show.

@@ -204,6 +204,7 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
   Slot slot = slot_for_coroutine(command, words, who, std::move(hold));
   Conversation& conversation = *slot.run.conversation();
   conversation.may_restart = !execution_;
+  conversation.calls_each_group = conversation.may_split = isolation == Isolation::each_group;
   if (execution_)
     conversation.left_out = execution_->keys_left_out();
   else if (command.has(Command::kBlocks) && !joins)
@@ -272,10 +273,10 @@ bool Pipeline::converse(Slot&& slot, std::vector<Asked>& asked) {
 void Pipeline::take_asked(uint32_t slot, std::vector<Asked>& asked) {
   CommandRun& run = slots_[slot - first_slot_].run;
   Conversation& conversation = *run.conversation();
-  region::Allowance* limits = session_.seat.limits();
+  region::Allowance* limits = conversation.calls_each_group ? nullptr : session_.seat.limits();
   const Command& command = all_commands()[slots_[slot - first_slot_].command];
-  const bool is_ordered =
-      !execution_ && !conversation.renewals && !looks_at_all_keys(command) && !split_.contains(slot);
+  const bool is_ordered = !execution_ && !conversation.renewals && !looks_at_all_keys(command) &&
+                          !(conversation.is_past_first_question() && splits_.contains(slot));
   // A store that has joined its pipeline keeps the patience of a lone command, unless it shares a bundle.
   const bool is_patient = execution_
                               ? execution_->lone_command() != nullptr
@@ -313,8 +314,13 @@ void Pipeline::prepare(Request& request) const {
 }
 
 void Pipeline::answer(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked) {
-  if (response.code == Errc::too_large || response.code == Errc::full || !split_.empty())
-    if (try_answer_split(slot, number, response, asked)) return;
+  if (response.code == Errc::too_large || response.code == Errc::full || !splits_.empty())
+    return answer_beside_splits(slot, number, std::move(response), asked);
+  finish_request(slot, number, std::move(response), asked);
+}
+
+void Pipeline::finish_request(uint32_t slot, uint32_t number, Response&& response,
+                              std::vector<Asked>& asked) {
   std::vector<RequestOrder::Answer> others;
   if (const std::optional<uint32_t> part = order_.finish(number, response, others))
     deliver(slot, *part, std::move(response), asked);

@@ -86,7 +86,7 @@ class Pipeline {
   bool has_work() const { return has_commands() || !replies_.held.empty(); }
   bool is_half_done() const {
     return is_in_transaction() || read_ahead_.is_waiting() || (barrier_ != nullptr && barrier_writes_) ||
-           !split_.empty() ||
+           !splits_.empty() ||
            (replies_.held.is_active() &&
             (!replies_.held.empty() || (!slots_.empty() && barrier_ == nullptr)));
   }
@@ -141,6 +141,12 @@ class Pipeline {
     }
   };
 
+  // Describes a command that goes on in portions, because a coordinator has refused its call of a group.
+  struct Split {
+    std::vector<uint32_t> refused;  // These are the numbers of the refused calls.
+    Response outcome;               // This is the first failure of the region among the portions, if any.
+  };
+
   static void require_quorum_read(Request& request) {
     request.r = 0;
     request.needs_quorum |= region::is_read(request.op);
@@ -156,6 +162,7 @@ class Pipeline {
   bool converse(Slot&& slot, std::vector<Asked>& asked);
   void queue(const Command& command, const std::vector<BytesView>& words);
   void take_asked(uint32_t slot, std::vector<Asked>& asked);
+  void finish_request(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked);
   void deliver(uint32_t number, uint32_t part, region::Response&& response, std::vector<Asked>& asked);
   uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
   bool refuse_after_failure(const Command& command);
@@ -169,8 +176,8 @@ class Pipeline {
   void end_transaction();
   bool try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error);
   bool try_restart(Slot& slot);
-  [[gnu::cold]] bool try_answer_split(uint32_t slot, uint32_t number, const Response& response,
-                                      std::vector<Asked>& asked);
+  [[gnu::cold]] void answer_beside_splits(uint32_t slot, uint32_t number, Response&& response,
+                                          std::vector<Asked>& asked);
   void renew_holds(std::vector<Asked>& asked);
   void await_turn(const Slot& slot);
   std::optional<Response> refusal_of_new_start() const;
@@ -198,8 +205,7 @@ class Pipeline {
   Bytes last_error_;                 // This error follows the execution's reply.
   PostponedReads postponed_;
   RequestOrder order_;
-  // This maps the slot of each command that goes on in portions to the number of its refused request.
-  std::map<uint32_t, uint32_t> split_;
+  std::map<uint32_t, Split> splits_;  // by slot
   ReadAhead read_ahead_{node_};
   FailedWrites failed_;
   std::unique_ptr<Redirects> redirects_;  // This is set at the cluster port.

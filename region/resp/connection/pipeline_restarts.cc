@@ -1,5 +1,6 @@
 // The part of Pipeline that starts a command again in another form: as a transaction, or key by key.
 
+#include <algorithm>
 #include <utility>
 
 #include "region/resp/connection/lone_command.h"
@@ -42,22 +43,34 @@ bool Pipeline::try_restart(Slot& slot) {
   return true;
 }
 
-// Delivers the responses of a command that goes on in portions, and returns false for all other responses.
-// RequestOrder takes the refused request to be in flight until the command ends, so later commands wait.
-bool Pipeline::try_answer_split(uint32_t slot, uint32_t number, const Response& response,
-                                std::vector<Asked>& asked) {
-  const auto running = [&] {
-    const uint32_t index = slot - first_slot_;
+// Delivers a response while commands go on in portions, or may begin to. RequestOrder takes a refused call to
+// be in flight until its command ends, so the later commands on that group wait.
+void Pipeline::answer_beside_splits(uint32_t slot, uint32_t number, Response&& response,
+                                    std::vector<Asked>& asked) {
+  const auto running = [this](uint32_t of_slot) {
+    const uint32_t index = of_slot - first_slot_;
     return index < slots_.size() ? slots_[index].run.conversation() : nullptr;
   };
-  const bool is_portion = split_.contains(slot);
-  if (!is_portion) {
-    if (running() == nullptr || !splits_after(*running(), response) || order_.is_bundle(number)) return false;
-    split_.emplace(slot, number);
+  const Conversation* conversation = running(slot);
+  const std::optional<uint32_t> part = order_.original_number(number);
+  if (conversation != nullptr && part && splits_after(*conversation, response) && !order_.is_bundle(number) &&
+      region::is_transaction(conversation->op_of(*part))) {
+    splits_[slot].refused.push_back(number);
+    deliver(slot, *part, std::move(response), asked);
+  } else {
+    if (const auto split = splits_.find(slot); split != splits_.end() && !part &&
+                                               is_failure_of_region(response) &&
+                                               split->second.outcome.outcome == region::Outcome::done)
+      split->second.outcome = response;
+    finish_request(slot, number, std::move(response), asked);
   }
-  deliver(slot, is_portion ? number : 0, Response(response), asked);
-  if (running() == nullptr) answer(slot, split_.extract(slot).mapped(), Response(response), asked);
-  return true;
+  const auto has_ended = [&](const auto& split) { return running(split.first) == nullptr; };
+  for (auto at = std::ranges::find_if(splits_, has_ended); at != splits_.end();
+       at = std::ranges::find_if(splits_, has_ended)) {
+    const auto ended = splits_.extract(at);
+    for (const uint32_t call : ended.mapped().refused)
+      finish_request(ended.key(), call, Response(ended.mapped().outcome), asked);
+  }
 }
 
 }  // namespace atolldb::resp

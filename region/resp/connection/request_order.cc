@@ -218,6 +218,12 @@ bool RequestOrder::is_bundle(uint32_t number) const {
 
 // -- Answers
 
+std::optional<uint32_t> RequestOrder::original_number(uint32_t number) const {
+  if ((number & kOrderedBit) == 0 || ticket_of(number) >= gates_.end()) return std::nullopt;
+  const Record& record = gates_[ticket_of(number)];
+  return record.is_answered ? std::nullopt : std::optional(record.number);
+}
+
 std::optional<uint32_t> RequestOrder::finish(uint32_t number, Response& response,
                                              std::vector<Answer>& others) {
   if ((number & kOrderedBit) == 0) return number;

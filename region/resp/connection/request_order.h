@@ -48,6 +48,8 @@ class RequestOrder {
   // Returns the request's original number, or nothing if the response is not for its command. Appends the
   // answers to the members of a bundle, and to requests that will never leave, to `others`.
   std::optional<uint32_t> finish(uint32_t number, Response& response, std::vector<Answer>& others);
+  // Returns the number that admit() has replaced, or nothing if no admitted request awaits this response.
+  std::optional<uint32_t> original_number(uint32_t number) const;
   // Requires: the request with this number is in flight.
   bool is_bundle(uint32_t number) const;
   bool may_hold_any() const { return !lanes_.empty(); }

@@ -75,7 +75,8 @@ class Conversation {
   bool names_databases = false;
   bool asks_again = false;        // Later commands have to wait, despite Command::kOneStep.
   bool may_restart = false;       // The driver may restart the command at its second round (lone_command.h).
-  bool may_split = false;         // The command deletes its keys one by one if they exceed one update.
+  bool may_split = false;         // The command goes on key by key, or in portions, if it exceeds one update.
+  bool calls_each_group = false;  // See each_group.h.
   bool is_in_group = false;       // The command runs at a coordinator, as part of a transaction.
   bool is_scripts_reply = false;  // A script wrote the reply, so even an error means that the command ran.
   region::Who who;                // the command's user, or the node itself if it acts on the user's behalf
@@ -193,6 +194,7 @@ class Conversation {
   // Each number is answered once.
   void answer(uint32_t number, region::Response&& response);
   bool done() const { return task_->done(); }
+  Op op_of(uint32_t number) const { return asked_[number].op; }
   bool is_at_first_request() const { return questions_ == 1 && asked_.size() == 1; }
   bool is_past_first_question() const { return questions_ > 1; }
   // Returns whether there are requests that take_asked() has not returned yet.

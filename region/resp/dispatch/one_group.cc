@@ -65,7 +65,6 @@ bool stores_from_sources(const Command& command) {
           command.is_in("hyperloglog"));
 }
 
-namespace {
 GroupCall call_on_keys(const Conversation& c, const Node& node, const std::vector<BytesView>& words,
                        const std::vector<KeyView>& keys) {
   GroupCall call(keys.front(), c.writes);
@@ -77,7 +76,6 @@ GroupCall call_on_keys(const Conversation& c, const Node& node, const std::vecto
   region::arg::Resp3::set(call.request, c.reply.three());
   return call;
 }
-}  // namespace
 
 GroupCall call_of_command(const Conversation& c, const Node& node) {
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
@@ -96,9 +94,10 @@ void write_last_reply(Conversation& c, Response&& response) {
 
 bool splits_after(const Conversation& c, const Response& response) {
   if (!c.may_split || response.outcome != region::Outcome::rejected) return false;
-  // A full disk may still have room for the portions of a removal from one key.
-  return response.code == Errc::too_large ||
-         (response.code == Errc::full && !may_name_several_keys(*find_command(c.words.front())));
+  if (response.code != Errc::full) return response.code == Errc::too_large;
+  // A full disk may still have room for the portions of a removal from one key, or for single deletes.
+  const Command& command = *find_command(c.words.front());
+  return c.calls_each_group ? command.has(Command::kClears) : !may_name_several_keys(command);
 }
 
 // The delete of a single key has no size limit (rule 90), and neither has a removal in portions. A store

@@ -22,11 +22,14 @@ bool spans_one_group(const Command& command, std::span<const BytesView> words, u
 // Returns whether the command is BITOP, PFMERGE, or stores a combination or range of sets or sorted sets.
 bool stores_from_sources(const Command& command);
 
+// Returns a call whose transaction consists of the command `words`. The first key outlives the call.
+GroupCall call_on_keys(const Conversation& c, const Node& node, const std::vector<BytesView>& words,
+                       const std::vector<KeyView>& keys);
 // Returns a call whose transaction consists of the conversation's command.
 GroupCall call_of_command(const Conversation& c, const Node& node);
 // Passes on the last reply of such a transaction, or its failure.
 void write_last_reply(Conversation& c, Response&& response);
-// Returns whether run_at_coordinator() goes on in several requests after this response to its transaction.
+// Returns whether the command goes on in several requests after this response to its call of a group.
 bool splits_after(const Conversation& c, const Response& response);
 Task<> run_at_coordinator(Conversation& c, const Node& node);
 // Runs the command with its session's write checks (rule 58), or refuses the command.
