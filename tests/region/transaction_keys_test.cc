@@ -337,6 +337,29 @@ TEST_CASE("transactions: HELLO runs late but precedes a write and its context, b
   CHECK_THAT(reply, Catch::StartsWith("*5\r\n+OK\r\n%") && Catch::Contains("\r\n_\r\n+OK\r\n%"));
 }
 
+TEST_CASE("transactions: a key expires before its postponed read, the read does not miss the key",
+          "[region]") {
+  TransactionWorld world(WorldOptions{.regions = 1, .partitions = 1, .by_slots = true});
+  RedisClient& client = world.connect(world.other);
+  const bool expires = GENERATE(false, true);
+  client.on_request = [&](const region::Request& request) {
+    if (has_flag(request, region::TransactionFlag::continues)) world.run_for(Duration::millis(100));
+  };
+  const Bytes reply = world.exec(
+      client, {{"SET", "k", "v", "PX", expires ? "50" : "5000"}, {"ATOLL.SIBLINGS", "k"}, {"TYPE", "k"}});
+  CHECK_THAT(reply,
+             Catch::Contains(expires ? "+OK\r\n-UNKNOWN " : "$1\r\nv\r\n") && Catch::EndsWith("+string\r\n"));
+}
+
+TEST_CASE("transactions: a later command only reads the key of a context, the transaction runs", "[region]") {
+  TransactionWorld world(WorldOptions{.regions = 1, .partitions = 1, .by_slots = true});
+  RedisClient& client = world.connect(world.other);
+  const Words last =
+      GENERATE(Words{"COPY", "{g}a", "{g}b"}, Words{"BITOP", "NOT", "{g}b", "{g}a"}, Words{"SORT", "{g}l"});
+  CHECK_THAT(world.exec(client, {{"SET", "{g}a", "v"}, {"ATOLL.CONTEXT", "{g}a"}, last}),
+             Catch::StartsWith("*3\r\n+OK\r\n$"));
+}
+
 TEST_CASE("transactions: commands on siblings need two updates, nothing is done", "[region]") {
   TransactionWorld world(WorldOptions{.regions = 1, .partitions = 1, .by_slots = true});
   RedisClient& client = world.connect(world.other);

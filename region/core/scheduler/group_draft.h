@@ -46,6 +46,7 @@ class GroupDraft {
   GroupDraft& operator=(const GroupDraft&) = delete;
 
   crdt::Hlc stamp() const { return setting_.stamp; }
+  uint64_t first_time_ms() const { return first_.time_ms; }
   const crdt::Origin& origin() const { return setting_.origin; }
   uint64_t real_time() const { return stored_.lead().to_real(stamp().wall_ms()); }
   // Sets the time and the dots for keys that are first used after a pause, and may have been written in it.

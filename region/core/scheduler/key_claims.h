@@ -63,6 +63,8 @@ class KeyClaim {
   // The claim's draft has seen a key alive that may expire at this time. That expiry waits until the draft's
   // update is applied, and so do the reads that could see it.
   uint64_t expires_ms = UINT64_MAX;
+  // The holder has committed a draft that began at this time, and has further commands. Otherwise this is 0.
+  uint64_t drafted_ms = 0;
   mutable bool has_met_arrival = false;  // An update from elsewhere has been offered for a prepared key.
   std::optional<Key> busy_key;  // This key was busy at the latest check, so the next check begins with it.
 

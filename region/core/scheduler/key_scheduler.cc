@@ -279,7 +279,10 @@ bool KeyScheduler::retry_vain_pop(KeyBatch& open, std::vector<Finished>& finishe
 // Makes the batch's update. Each guarded request's key gets a section, because inquiries wait for that key.
 void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> finished) {
   KeyWaits::Waiter &first = finished.front().waiter, &last = finished.back().waiter;
-  if (has_flag(last.request, TransactionFlag::goes_on)) waits_.begin_hold(last, nullptr);
+  if (has_flag(last.request, TransactionFlag::goes_on)) {
+    waits_.claim_of(last).drafted_ms = batch.draft().first_time_ms();
+    waits_.begin_hold(last, nullptr);
+  }
   std::vector<KeyView> guarded;
   for (const Finished& one : finished)
     if (const Request& request = one.waiter.request; (is_guarded(request) || arg::HasChecks::of(request)) &&

@@ -1,6 +1,7 @@
 // The part of KeyScheduler that keeps a transaction's draft open between its requests, and that ends such a
 // draft with a record (rule 108, "One commit across groups", in docs/internals/replication/commit.md).
 
+#include <algorithm>
 #include <utility>
 
 #include "crdt/base/big_endian.h"
@@ -8,10 +9,26 @@
 #include "region/core/commit/retries.h"
 #include "region/core/scheduler/key_batch.h"
 #include "region/core/scheduler/key_scheduler.h"
+#include "region/core/scheduler/next_expiry.h"
 #include "region/core/state/cut_off.h"
 #include "region/request/request_receipt.h"
 
 namespace atolldb::region {
+
+namespace {
+
+// Returns whether a key may have expired since the holder's committed draft has seen it.
+bool has_expiry_since_draft(const Term& term, const KeyClaim& claim) {
+  const crdt::Replica& data = term.partition.data();
+  if (claim.drafted_ms == 0 || !data.dated()) return false;
+  const uint64_t now_ms = term.next_stamp().wall_ms();
+  if (claim.is_whole()) return term.node.held.deadlines.first_of(term.partition.id) <= now_ms;
+  return std::ranges::any_of(claim.keys(), [&](const Key& key) {
+    return data.is_half_merged(key) || next_expiry_after(data, key, claim.drafted_ms) <= now_ms;
+  });
+}
+
+}  // namespace
 
 const char* KeyScheduler::why_hold_is_lost(const Request& request) {
   const bool follows_commit =
@@ -38,6 +55,9 @@ Status KeyScheduler::check_holds(KeyWaits::Waiter& first) {
   const bool is_held_by_other = first.claim ? locks.is_any_held(*first.claim) : locks.is_held(request.key);
   if ((continues && !is_holder) || (is_held_by_other && !is_plain_read(request)))
     return {Errc::busy, why_hold_is_lost(request)};
+  if (continues && reads_key(request.op) && !request.value.empty() && first.claim &&
+      has_expiry_since_draft(term_, *first.claim))
+    return {Errc::busy, "one of the transaction's keys has expired since its writes"};
   const bool drops_parts = !continues && first.batch && first.batch->parts > 0;
   if (!continues) first.batch = nullptr;
   if (!continues && first.claim) first.claim->expires_ms = crdt::kNever;

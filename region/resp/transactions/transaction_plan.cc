@@ -40,9 +40,7 @@ bool may_compute_keys(const QueuedCommand& queued) {
 
 bool is_walk(const QueuedCommand& queued) { return lists_keys(*queued.command) || flushes_keys(queued); }
 
-bool is_on_conflicts(const Command& command) {
-  return looks_at_all_keys(command) && writes_keys(command) && is_atolls_own(command);
-}
+bool is_on_conflicts(const Command& command) { return is_atolls_own(command) && looks_at_all_keys(command); }
 
 // RESTORE and DROP take an id.
 bool settles_conflict(const QueuedCommand& queued) {
@@ -499,8 +497,10 @@ std::vector<Step> TransactionPlan::postpone_sibling_reads(const Step& step) cons
                           !written_later.contains(keys_of(piece->command).front());
     (can_wait ? reads : update).pieces.push_back(*piece);
     if (!writes_keys(command)) continue;
-    may_write_any_later |= command.keys.empty() || command.has(Command::kScript | Command::kComputesKeys);
-    for (const KeyView key : keys_of(piece->command)) written_later.insert(key);
+    may_write_any_later |= command.keys.empty() || command.has(Command::kScript);
+    const std::vector<KeyView> keys = keys_of(piece->command);
+    for (size_t place = 0; place < keys.size(); ++place)
+      if (writes_key_at(command, place)) written_later.insert(keys[place]);
   }
   if (reads.pieces.empty()) return {};
   std::ranges::reverse(update.pieces);
