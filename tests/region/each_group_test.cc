@@ -116,6 +116,16 @@ TEST_CASE("each group: a group has one request, and a single key keeps its plain
   CHECK(std::ranges::is_permutation(sent, std::vector{region::Op::set, region::Op::transaction}));
 }
 
+TEST_CASE("each group: the limit on a read counts only the values", "[region]") {
+  TransactionWorld world(with_slots());
+  RedisClient& client = world.connect(world.other);
+  const Bytes value(100, 'v');
+  world.ask(client, {"MSET", "{a}1", value, "{a}2", value, "{b}1", value, "{b}2", "v"});
+  const LoweredLimit lowered(SizeLimit::read_bytes, 300);
+  CHECK(world.ask(client, {"MGET", "{a}1", "{a}2", "{b}1", "{b}none"}).starts_with("*4\r\n"));
+  CHECK(world.ask(client, {"MGET", "{a}1", "{a}2", "{b}1", "{b}2"}).starts_with("-TOOLARGE "));
+}
+
 TEST_CASE("each group: groups beyond one update go on key by key, before later commands", "[region]") {
   TransactionWorld world(with_slots());
   RedisClient& client = world.connect(world.other);

@@ -18,6 +18,7 @@ void Conversation::run(Task<>&& task) {
 namespace {
 
 constexpr size_t kApartBytes = 80;  // the memory overhead of a value in a vector or a tree
+constexpr size_t kValueHeaderBytesMax = 24;
 
 // Most requests are sent without keeping a copy of their key, so their error names the command's first key.
 [[gnu::cold]] Response with_first_key(Response refusal, const std::vector<Bytes>& words) {
@@ -138,7 +139,9 @@ bool Conversation::try_hold(size_t bytes) {
 void Conversation::bound(const region::Request& request, region::Response& response) {
   const size_t bytes = bytes_of_values(response), held = bytes + response.values.size() * kApartBytes;
   answer_bytes_ += bytes;
-  if (answer_bytes_ > limit_of(SizeLimit::read_bytes, read_bytes_max()) ||
+  // The reply of a group has a header for each value, which is no part of the limit.
+  const size_t header_bytes = calls_each_group ? kValueHeaderBytesMax * words.size() : 0;
+  if (answer_bytes_ > limit_of(SizeLimit::read_bytes, read_bytes_max()) + header_bytes ||
       hold_.bytes() - command_bytes_ + held > held_bytes_max()) {
     response = region::rejected(Errc::too_large, why_too_large());
     has_read_too_much_ = true;

@@ -74,7 +74,7 @@ class Conversation {
   // If true, each request names its own database. Otherwise the connection's database is used.
   bool names_databases = false;
   bool asks_again = false;        // Later commands have to wait, despite Command::kOneStep.
-  bool may_restart = false;       // The driver may restart the command at its second round (lone_command.h).
+  bool may_restart = false;       // The driver may restart the command at its second round (way.h).
   bool may_split = false;         // The command goes on key by key, or in portions, if it exceeds one update.
   bool calls_each_group = false;  // See each_group.h.
   bool is_in_group = false;       // The command runs at a coordinator, as part of a transaction.
@@ -174,6 +174,7 @@ class Conversation {
   // Returns whether the limits on this command's reads have turned a response into a refusal.
   bool has_read_too_much() const { return has_read_too_much_; }
   size_t read_bytes_max() const { return stores_result ? kStoredBytesMax : kAnswerBytesMax; }
+  std::string why_too_large() const;
   // The reply will not depend on the responses so far, so the next round of requests counts as the first.
   void disregard_answers() { questions_ = 0; }
   // If a request has failed, these write its error as the reply and return true.
@@ -217,7 +218,6 @@ class Conversation {
   void bound(const region::Request& request, region::Response& response);
   bool try_hold(size_t bytes);
   size_t held_bytes_max() const { return stores_result ? kStoredHeldBytesMax : kHeldBytesMax; }
-  std::string why_too_large() const;
   void remove_left_out(const region::Request& request, region::Response& page) const;
 
   std::optional<Task<>> task_;

@@ -5,6 +5,8 @@
 #include <optional>
 #include <utility>
 
+#include "crdt/base/size_limits.h"
+#include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/one_group.h"
@@ -154,6 +156,7 @@ Task<std::vector<Response>> ask_each_group(Conversation& c, const Node& node, st
 
   std::vector<Response> responses(requests.size());
   std::vector<uint32_t> split_keys;
+  size_t value_bytes = 0;
   for (size_t i = 0; i < parts.size(); ++i) {
     Part& part = parts[i];
     if (!part.call) {
@@ -164,6 +167,11 @@ Task<std::vector<Response>> ask_each_group(Conversation& c, const Node& node, st
       const Response whole = co_await complete_reply(c, *part.call, std::move(answers[i]));
       spread_reply(whole, part.keys, responses);
     }
+    for (const uint32_t key : part.keys) value_bytes += responses[key].value.size();
+    if (c.writes || value_bytes <= limit_of(SizeLimit::read_bytes, c.read_bytes_max())) continue;
+    const std::string why = region::with_key_named(c.why_too_large(), c.words[1 + part.keys.front()]);
+    responses.front() = region::rejected(Errc::too_large, why);
+    co_return responses;
   }
   std::vector<Request> single;
   single.reserve(split_keys.size());
