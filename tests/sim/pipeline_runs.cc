@@ -75,6 +75,20 @@ void group_keeps_order(uint64_t seed) {
   expect(s.serve(Duration::seconds(5)) == "+OK\r\n+OK\r\n+OK\r\n", "the writes do not succeed");
 }
 
+// The hash has two pages. In a bundle, the first HLEN is answered before the port knows that.
+void open_read_keeps_order(uint64_t seed) {
+  PipelineStage s(seed, seed % 3 != 0);
+  const Bytes key = seed % 3 == 1 ? "{g}hash" : "hash";
+  Bytes fields;
+  for (int field = 0; field < 1'500; ++field) fields += " " + std::to_string(field) + " v";
+  s.send_lines("HSET " + key + fields + "\n");
+  s.serve(Duration::seconds(1));
+  s.send_lines("HKEYS " + key + "\nHLEN " + key + "\nDEL " + key + "\nHKEYS " + key + "\n");
+  const Bytes replies = s.serve(Duration::seconds(5));
+  expect(replies.starts_with("*1500\r\n") && replies.ends_with(":1500\r\n:1\r\n*0\r\n"),
+         "a write overtakes a read of several pages: " + replies.substr(0, 100));
+}
+
 void entry_waits_for_job(uint64_t seed) {
   PipelineStage s(seed, seed % 2 == 0);
   s.hold("job");
@@ -223,6 +237,7 @@ void bundle_reads_much(uint64_t seed) {
 const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_pipelines() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
       {"pipeline: group", group_keeps_order},
+      {"pipeline: open read", open_read_keeps_order},
       {"pipeline: entry", entry_waits_for_job},
       {"pipeline: hidden entry", entry_is_hidden},
       {"pipeline: large read", bundle_reads_much},

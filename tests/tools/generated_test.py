@@ -68,7 +68,7 @@ class Generated(unittest.TestCase):
 
     def test_a_changed_rule_of_atomicity_is_reported(self):
         with self.assertRaisesRegex(Unreadable, "update atomicity.py"):
-            pages_from(Changed([("region/resp/connection/lone_command.cc", " && !command.has(Command::kPops)", "")]))
+            pages_from(Changed([("region/resp/connection/way.cc", " && !command.has(Command::kPops)", "")]))
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from sources import Sources, Unreadable, enclosed, split
 
 # Each row has a file, a function, and the flags that the function tests, in their order.
 DECIDERS = [("region/resp/transactions/key_commands.h", "combines_keys", "kIsolated kScript kAtOnce kEachKey"),
-            ("region/resp/connection/lone_command.cc", "moves_or_stores_across_groups",
+            ("region/resp/connection/way.cc", "moves_or_stores_across_groups",
              "kWrite kPops kBlocks kOneGroup")]
 SEVERAL_KEYS = re.compile(r"\+|key_range|counted_keys|stream_keys")
 

@@ -252,7 +252,7 @@ constexpr Subcommand kSubcommands[] = {
     {"reply", 3, "on|off|skip", set_reply_mode, kMutes},
     {"tracking", -3, "on|off [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]",
      client_tracking, kTracks},
-    {"caching", 3, "yes|no", client_caching},
+    {"caching", 3, "yes|no", client_caching, kMarksNext},
     {"getredir", 2, "", client_getredir},
     {"trackinginfo", 2, "", client_trackinginfo},
     {"no-evict", 3, "on|off", on_or_off, kAdmin},

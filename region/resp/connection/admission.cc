@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/resp/connection/lone_command.h"
 #include "region/resp/connection/pipelined_exec.h"
+#include "region/resp/connection/way.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/rights.h"
@@ -39,7 +39,8 @@ bool follows_pipelined_exec(const Command& command, const std::vector<BytesView>
                             const Pipeline& pipeline, const Node& node) {
   const std::optional<KeyView> key =
       key_of_sole_group(command, words, pipeline.session().database, node.placement);
-  return key ? node.placement.group_of(*key) != pipeline.exec_group() : command.control != Control::multi;
+  if (key) return node.placement.group_of(*key) != pipeline.exec_group();
+  return command.control != Control::multi && !command.has(Command::kMarksNext, words);
 }
 
 std::optional<Failure> why_not_with_messages(const Command& command, const Session& session,

@@ -25,10 +25,6 @@ class CommandTimer {
   void begin_transaction(const Command& command, std::span<const BytesView> words, const Session& session) {
     transaction_ = begin(command, words, session, node_.statistics->now());
   }
-  // A command that has restarted as a transaction keeps its clock, and stays one entry.
-  void hand_to_transaction(slow::Ticket& ticket) {
-    if (transaction_) transaction_ = std::move(ticket);
-  }
   void end_transaction(const Session& session) { end(std::exchange(transaction_, nullptr), session); }
 
  private:

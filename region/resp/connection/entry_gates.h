@@ -23,6 +23,7 @@ class EntryGates {
     uint32_t number = 0;          // the request's number within its command
     EntryKind kind = EntryKind::none;
     bool writes = false, is_gated = false, is_in_lane = false, is_answered = false;
+    bool is_open = false;  // This is the first request of an open read.
   };
 
   Ticket first() const { return first_; }

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "region/request/refusals.h"
-#include "region/resp/connection/lone_command.h"
 #include "region/resp/connection/pipelined_exec.h"
+#include "region/resp/connection/way.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/flushes.h"
 #include "region/resp/dispatch/one_group.h"
@@ -16,15 +16,9 @@ namespace atolldb::resp {
 
 namespace {
 constexpr size_t kCoroutineArgumentsMax = 128U << 10;
+// An open read counts as so many items in flight, because its first page may have thousands.
+constexpr uint32_t kItemsOfOpenRead = 256;
 constexpr Duration kGuessEvery = Duration::seconds(1);
-
-// Estimates the memory of a coroutine: its arguments, and one request and response for each or for all.
-size_t coroutine_bytes(const std::vector<BytesView>& words, bool sends_portions) {
-  constexpr size_t kOfRequest = sizeof(Request) + sizeof(Response);
-  size_t bytes = sends_portions ? kOfRequest + words.size() * sizeof(Bytes) : words.size() * kOfRequest;
-  for (const BytesView word : words) bytes += sizeof(Bytes) + 2 * word.size();
-  return bytes;
-}
 
 bool may_store_much(const Command& command) {
   return stores_from_sources(command) ||
@@ -59,7 +53,7 @@ Pipeline::Pipeline(Pipeline&&) noexcept = default;
 Pipeline::~Pipeline() = default;
 
 bool Pipeline::is_blocked() const {
-  return wrong_password_ || barrier_ != nullptr || is_in_transaction() ||
+  return wrong_password_ || barrier_ != nullptr || execution_ || paused_groups_ > 0 ||
          slots_.size() >= replies_.pipeline_max() ||
          items_in_flight_ >= replies_.limits().pipeline_items_max || is_unread() || postponed_.any() ||
          read_ahead_.is_waiting() ||
@@ -81,7 +75,7 @@ void Pipeline::advance(std::vector<Asked>& asked) {
   if (postponed_.any() && !replies_.is_backed_up())
     if (const auto* read = postponed_.take_due(first_slot_))
       asked.emplace_back(first_slot_, 0, Request(read->request), read->who);
-  if (is_in_transaction()) run_transaction(asked);
+  if (execution_) run_transaction(asked);
 }
 
 void Pipeline::release(std::vector<Asked>& asked) {
@@ -98,7 +92,7 @@ void Pipeline::begin(const Command& command, const std::vector<BytesView>& words
   if (failed_.any() && refuse_after_failure(command)) return;
   if (is_flush_command(command)) note_flush(node_, session_, words);
   run_command(command, words, session_.who, asked);
-  if (is_in_transaction()) run_transaction(asked);
+  if (execution_) run_transaction(asked);
 }
 
 void Pipeline::queue(const Command& command, const std::vector<BytesView>& words) {
@@ -177,55 +171,57 @@ void Pipeline::reply_from_read_ahead(const Command& command, const std::vector<B
 // Starts the coroutine of a command that needs several requests, or that sends a large write in portions.
 void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesView>& words, region::Who who,
                                std::vector<Asked>& asked) {
-  const bool sends_portions = command.routine == nullptr || command.has(Command::kPortions);
-  if (!sends_portions && words.size() > kCoroutineArgumentsMax)
+  if (!sends_portions(command) && words.size() > kCoroutineArgumentsMax)
     return reply_error(Failure(ErrorCode::too_large,
                                "found " + std::to_string(words.size()) + " arguments, expected at most " +
                                    std::to_string(kCoroutineArgumentsMax) + " in a command of several keys" +
                                    note_of_last_key(words)));
-  const bool joins =
-      !execution_ && (!is_last_input_ || !slots_.empty()) && joins_pipeline(command, words, session_, node_);
-  const Isolation isolation = execution_ ? Isolation::none
-                              : joins    ? Isolation::one_request
-                                         : isolation_of(command, words, session_, node_);
-  if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && isolation != Isolation::none)
+  const Way way =
+      execution_ ? Way::direct : way_of(command, words, session_, node_, !is_last_input_ || !slots_.empty());
+  const bool calls_group = way == Way::group || way == Way::joined;
+  if (region::Allowance* limits = session_.seat.limits();
+      limits != nullptr && way != Way::direct && way != Way::open_read)
     limits->charge(node_.statistics->now(), keys_of(command, words).size() - 1, 0);
-  if (isolation == Isolation::lone_command)
-    if (Slot slot; try_make_lone(command, words, output_for_new_slot(slot))) {
-      node_.statistics->begin(command.number);
-      return push_done(std::move(slot));
-    }
-  if (command.has(Command::kIsolated) && isolation != Isolation::one_request)
+  if (way == Way::lone && can_be_lone(command, words, session_, node_))
+    return begin_lone(command, words, who, asked);
+  if (command.has(Command::kIsolated) && !calls_group)
     return reply_error({ErrorCode::not_offered,
                         "'" + Bytes(command.name) + "' needs a transaction, and cannot have one here"});
   Hold hold(*node_.room);
-  if (!hold.grow(coroutine_bytes(words, sends_portions))) return refuse_for_memory(command);
+  if (!hold.grow(task_bytes(command, words))) return refuse_for_memory(command);
   node_.statistics->begin(command.number);
   Slot slot = slot_for_coroutine(command, words, who, std::move(hold));
   Conversation& conversation = *slot.run.conversation();
   conversation.may_restart = !execution_;
-  conversation.calls_each_group = conversation.may_split = isolation == Isolation::each_group;
+  conversation.calls_each_group = conversation.may_split = way == Way::each_group;
   if (execution_)
     conversation.left_out = execution_->keys_left_out();
-  else if (command.has(Command::kBlocks) && !joins)
+  else if (command.has(Command::kBlocks) && way != Way::joined)
     conversation.blocking = {.connection = session_.id, .is_abandoned = ended_ && session_.id != 0};
   if (command.has(Command::kScript)) {
     conversation.grant = execution_ ? execution_->grant() : grant_of(node_, who, session_);
     conversation.publishes = !execution_;
   }
   Call call{Words<BytesView>(words), session_, node_, random_, conversation.reply};
-  if (isolation == Isolation::one_request)
+  if (calls_group)
     slot.run.begin(command, node_, RunsOn::coordinator);
   else
     slot.run.begin(command, call, RunsOn::port);
-  if (!converse(std::move(slot), asked)) return;
+  const bool may_ask_again =
+      !(command.has(Command::kOneStep) || way == Way::joined) || conversation.asks_again;
+  const bool is_open = way == Way::open_read && may_ask_again && conversation.is_at_first_request() &&
+                       region::reads_key(conversation.op_of(0));
+  if (is_open) {
+    slot.open_read = OpenRead::first_request;
+    items_in_flight_ += slot.items = kItemsOfOpenRead;
+  }
+  if (!converse(std::move(slot), asked) || is_open) return;
   if (node_.stretched && watches_keys(command) && !conversation.has_more_to_ask()) {
     watch_slot_ = next_slot() - 1;
     return;
   }
   // Later commands must wait, or they would overtake the requests that this command has yet to send.
-  if (!(command.has(Command::kOneStep) || joins) || conversation.has_more_to_ask() ||
-      conversation.asks_again || escapes_order(command, words)) {
+  if (may_ask_again || conversation.has_more_to_ask() || escapes_order(command, words)) {
     barrier_ = &conversation;
     barrier_writes_ = command.has(Command::kWrite);
   }
@@ -235,24 +231,31 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
 // beside no other command.
 bool Pipeline::escapes_order(const Command& command, const std::vector<BytesView>& words) const {
   if (!node_.placement.by_slots || !writes_weakly(session_.w, node_)) return false;
-  return command.has(Command::kScript) || isolation_of(command, words, session_, node_) != Isolation::none;
+  return command.has(Command::kScript) || way_of(command, words, session_, node_, false) != Way::direct;
 }
 
 Pipeline::Slot Pipeline::slot_for_coroutine(const Command& command, const std::vector<BytesView>& words,
                                             region::Who who, Hold&& hold) {
   Slot slot;
-  Conversation& conversation = slot.run.open({words.begin(), words.end()}, session_.protocol,
-                                             session_.database, node_, random_, std::move(hold));
+  slot.command = command.number;
+  slot.protocol = session_.protocol;
+  open_conversation(slot, words, session_.database, who, std::move(hold));
+  slot.begun = read_ahead_.start_time();
+  slot.ticket = timer_.begin(command, words, session_, slot.begun);
+  return slot;
+}
+
+Conversation& Pipeline::open_conversation(Slot& slot, const std::vector<BytesView>& words, uint8_t database,
+                                          region::Who who, Hold&& hold) {
+  const Command& command = all_commands()[slot.command];
+  Conversation& conversation =
+      slot.run.open({words.begin(), words.end()}, slot.protocol, database, node_, random_, std::move(hold));
   conversation.who = who;
   conversation.entry = session_.is_bulk ? EntryKind::none : command.entry;
   conversation.writes = command.has(Command::kWrite);
   conversation.watched = session_.queued ? nullptr : &session_.watched;
   conversation.session = &session_;
-  slot.command = command.number;
-  slot.begun = read_ahead_.start_time();
-  slot.ticket = timer_.begin(command, words, session_, slot.begun);
-  slot.protocol = session_.protocol;
-  return slot;
+  return conversation;
 }
 
 bool Pipeline::converse(Slot&& slot, std::vector<Asked>& asked) {
@@ -263,37 +266,42 @@ bool Pipeline::converse(Slot&& slot, std::vector<Asked>& asked) {
     return false;
   }
   const uint32_t number = next_slot();
-  postponed_.note_coroutine(number);
+  if (slot.open_read == OpenRead::none) postponed_.note_coroutine(number);
   slots_.push_back(std::move(slot));
   take_asked(number, asked);
   return true;
 }
 
 // A command on many keys counts against the user's rate limit once per key. Admission has charged the first.
-void Pipeline::take_asked(uint32_t slot, std::vector<Asked>& asked) {
-  CommandRun& run = slots_[slot - first_slot_].run;
-  Conversation& conversation = *run.conversation();
+void Pipeline::take_asked(uint32_t number, std::vector<Asked>& asked) {
+  Slot& slot = slots_[number - first_slot_];
+  Conversation& conversation = *slot.run.conversation();
   region::Allowance* limits = conversation.calls_each_group ? nullptr : session_.seat.limits();
-  const Command& command = all_commands()[slots_[slot - first_slot_].command];
-  const bool is_ordered = !execution_ && !conversation.renewals && !looks_at_all_keys(command) &&
-                          !(conversation.is_past_first_question() && splits_.contains(slot));
+  const Command& command = all_commands()[slot.command];
+  const bool is_ordered = !execution_ && !slot.lone && slot.open_read == OpenRead::none &&
+                          !conversation.renewals && !looks_at_all_keys(command) &&
+                          !(conversation.is_past_first_question() && splits_.contains(number));
   // A store that has joined its pipeline keeps the patience of a lone command, unless it shares a bundle.
-  const bool is_patient = execution_
-                              ? execution_->lone_command() != nullptr
-                              : node_.stretched && session_.write_checks.empty() && may_store_much(command);
-  std::vector<Conversation::Asked> all = run.next_requests();
+  const bool is_patient = slot.lone || (!execution_ && node_.stretched && session_.write_checks.empty() &&
+                                        may_store_much(command));
+  std::vector<Conversation::Asked> all = slot.run.next_requests();
   for (Conversation::Asked& one : all) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
     prepare(one.request);
     if (is_patient) make_patient(one.request, session_);
     conversation.has_read |= region::is_read(one.request.op);
-    one.request.needs_quorum |= conversation.writes && conversation.has_read;
+    one.request.needs_quorum |= slot.lone || (conversation.writes && conversation.has_read);
     if (conversation.writes || region::info_of(one.request.op).effect == region::OpEffect::write)
-      replies_.held.note_request(slot, one.request, session_, node_);
-    if (execution_) replies_.held.note_step(slot, one.request, node_);
+      replies_.held.note_request(number, one.request, session_, node_);
+    if (execution_) replies_.held.note_step(number, one.request, node_);
     add_own_region(one.request, session_, node_);
-    asked.emplace_back(slot, one.number, std::move(one.request), conversation.who);
-    if (is_ordered) order_.admit(asked, conversation.entry, is_last_input_ && all.size() == 1);
+    asked.emplace_back(number, one.number, std::move(one.request), conversation.who);
+    if (is_ordered) {
+      order_.admit(asked, conversation.entry, is_last_input_ && all.size() == 1);
+    } else if (slot.open_read == OpenRead::first_request) {
+      postponed_.note_coroutine(number, node_.placement.group_of(asked.back().request.key));
+      slot.group = order_.admit_open_read(asked);
+    }
   }
 }
 
@@ -324,8 +332,11 @@ void Pipeline::finish_request(uint32_t slot, uint32_t number, Response&& respons
   std::vector<RequestOrder::Answer> others;
   if (const std::optional<uint32_t> part = order_.finish(number, response, others))
     deliver(slot, *part, std::move(response), asked);
-  for (RequestOrder::Answer& other : others)
-    deliver(other.slot, other.number, std::move(other.response), asked);
+  for (; !others.empty(); order_.finish_rest(others)) {
+    for (RequestOrder::Answer& other : others)
+      deliver(other.slot, other.number, std::move(other.response), asked);
+    others.clear();
+  }
 }
 
 void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std::vector<Asked>& asked) {
@@ -340,42 +351,75 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
   replies_.held.note_response(number, response);
   if (execution_) slot.check.note(all_commands()[slot.command], response);
   // A blocking move across groups waits or tries again after BUSY, so only its reply can report that failure.
-  if (is_failure_of_region(response) && !execution_ &&
+  if (is_failure_of_region(response) && !execution_ && !slot.lone &&
       !(conversation != nullptr && conversation->renewals && response.code == Errc::busy) &&
       (conversation != nullptr ? conversation->writes : slot.writes))
     failed_.note(number, conversation != nullptr ? conversation->entry : all_commands()[slot.command].entry,
                  code_after(response));
   if (hang_up_.is_safe()) hang_up_if_due(slot, response);
   node_.statistics->go_on(slot.command);
+  if (conversation != nullptr) {
+    timer_.note_reply(slot.ticket);
+    if (slot.open_read == OpenRead::first_request && try_read_later(number, response)) return;
+    slot.run.answer(part, std::move(response), conversation->reply);
+    note_cross_slot();
+    return continue_task(number, asked);
+  }
   const bool direct = index == 0 && !execution_ && !replies_.held.is_active() &&
                       (!redirects_ || response.outcome == region::Outcome::done);
   const size_t before = replies_.output().size();
-  if (conversation != nullptr) {
-    timer_.note_reply(slot.ticket);
-    slot.run.answer(part, std::move(response), conversation->reply);
-    note_cross_slot();
-    if (conversation->awaits_turn) return await_turn(slot);
-    if (slot.run.is_suspended() && !try_restart(slot)) return take_asked(number, asked);
-    if (barrier_ == conversation) barrier_ = nullptr;
-    // The connection stays open if the later commands are redirected or refused.
-    if ((redirects_ || is_interrupted_) && !ended_) conversation->blocking.gave_up = false;
-    session_.closing |= conversation->blocking.gave_up;
-    const bool is_stopped = conversation->blocking.gave_up && hang_up_.is_safe() && !ended_;
-    slot.of_script = conversation->is_scripts_reply;
-    if (!execution_ && conversation->output.outcome().code == ErrorCode::busy && conversation->writes &&
-        conversation->blocking.connection != 0)
-      failed_.note(number, conversation->entry, Errc::busy);
-    slot.reply = slot.run.take_reply();
-    if ((has_hung_up_ || is_stopped) && !execution_ && &slot == &slots_.back()) slot.reply = {};
-    replies_.note_reply(slot.reply.size());
-  } else {
-    if (!fits(slot, response))
-      response = region::rejected(Errc::busy, "this node's buffer for unread replies is full");
-    slot.held.shrink_to(0);
-    if (!has_hung_up_ || &slot != &slots_.back())
-      slot.run.write_reply(std::move(response), writer(direct ? replies_.next() : slot.reply, slot.protocol));
-    replies_.note_reply(direct ? replies_.output().size() - before : slot.reply.size());
+  if (!fits(slot, response))
+    response = region::rejected(Errc::busy, "this node's buffer for unread replies is full");
+  slot.held.shrink_to(0);
+  if (!has_hung_up_ || &slot != &slots_.back())
+    slot.run.write_reply(std::move(response), writer(direct ? replies_.next() : slot.reply, slot.protocol));
+  replies_.note_reply(direct ? replies_.output().size() - before : slot.reply.size());
+  end_command(slot, number);
+}
+
+// Acts on a task that has just begun or got a response.
+void Pipeline::continue_task(uint32_t number, std::vector<Asked>& asked) {
+  Slot& slot = slots_[number - first_slot_];
+  Conversation& conversation = *slot.run.conversation();
+  if (conversation.awaits_turn) return await_turn(slot);
+  if (!slot.run.is_suspended()) {
+    const bool tries_again = slot.lone && !(has_hung_up_ && &slot == &slots_.back()) &&
+                             slot.lone->prepare_next_attempt(conversation);
+    return tries_again ? await_attempt(slot) : end_task(number);
   }
+  if (slot.open_read == OpenRead::first_request) pause_group(slot);
+  if (!try_restart(number)) take_asked(number, asked);
+}
+
+void Pipeline::end_task(uint32_t number) {
+  Slot& slot = slots_[number - first_slot_];
+  Conversation& conversation = *slot.run.conversation();
+  if (barrier_ == &conversation) barrier_ = nullptr;
+  if (slot.open_read == OpenRead::goes_on) {
+    --paused_groups_;
+    order_.resume(slot.group);
+  }
+  if (slot.lone) {
+    --lone_commands_;
+    if (slot.lone->has_lost_writes(conversation)) failed_.note(number, EntryKind::none, Errc::unavailable);
+    note_cross_slot();
+  }
+  // The connection stays open if the later commands are redirected or refused.
+  if ((redirects_ || is_interrupted_) && !ended_) conversation.blocking.gave_up = false;
+  session_.closing |= conversation.blocking.gave_up;
+  const bool is_stopped = conversation.blocking.gave_up && hang_up_.is_safe() && !ended_;
+  slot.of_script = conversation.is_scripts_reply;
+  if (!execution_ && conversation.output.outcome().code == ErrorCode::busy && conversation.writes &&
+      conversation.blocking.connection != 0)
+    failed_.note(number, conversation.entry, Errc::busy);
+  slot.reply = slot.run.take_reply();
+  slot.lone.reset();
+  if ((has_hung_up_ || is_stopped) && !execution_ && &slot == &slots_.back()) slot.reply = {};
+  replies_.note_reply(slot.reply.size());
+  end_command(slot, number);
+}
+
+void Pipeline::end_command(Slot& slot, uint32_t number) {
   if (redirects_ && !execution_ && !slot.of_script) redirects_->offer_retry(slot.reply, session_, number);
   node_.statistics->end(slot.command, slot.begun);
   timer_.end(slot.ticket, session_);
@@ -385,7 +429,7 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
 
 // Requires: the latest command may end with a closed connection. Earlier commands still get their replies.
 void Pipeline::hang_up_if_due(const Slot& slot, const Response& response) {
-  const bool is_latest = execution_ || (!lone_ && &slot == &slots_.back());
+  const bool is_latest = execution_ || &slot == &slots_.back();
   if (!is_latest || ended_ || !region::is_outage(response)) return;
   has_hung_up_ = session_.closing = true;
   abandon_wait();
@@ -475,8 +519,8 @@ void Pipeline::refuse_for_memory(const Command& command) {
 }
 
 bool Pipeline::tick(Instant now, std::vector<Asked>& asked) {
-  const bool retries = lone_ && !lone_->is_due();
-  if (retries) lone_->tick();
+  const bool retries = lone_commands_ > 0 && slots_.front().lone && !slots_.front().lone->is_due();
+  if (retries) slots_.front().lone->tick();
   renew_holds(asked);
   if (!wrong_password_ || now - *wrong_password_ < kGuessEvery) return retries;
   wrong_password_.reset();
@@ -520,12 +564,7 @@ void Pipeline::begin_execution(const Command& exec, std::vector<Asked>& asked) {
 // Writes the known part of the reply, and begins the steps that are ready. A client that does not read stalls
 // both until its connection is closed. A step that has locked keys runs to its end regardless.
 void Pipeline::run_transaction(std::vector<Asked>& asked) {
-  while (is_in_transaction() && !is_unread()) {
-    if (!execution_) {
-      if (!slots_.empty() || !lone_->is_due()) return;
-      if (refuse_after_failure(*lone_->lone_command())) return end_transaction();
-      execution_ = std::move(lone_);
-    }
+  while (execution_ && !is_unread()) {
     Output reply;
     if (execution_->write_next(reply)) {
       if (!has_hung_up_ && !replies_.is_muted) replies_.append_part(std::move(reply));
@@ -549,33 +588,18 @@ void Pipeline::begin_step(std::vector<Asked>& asked) {
     const bool is_checked = !looks_at_all_keys(command) || command.has(Command::kAllKeys);
     return run_command(command, queued->views(), is_checked ? region::kNodeItself : session_.who, asked);
   }
-  const Command* lone = execution_->lone_command();
-  Slot slot = slot_for_coroutine(lone != nullptr ? *lone : exec, {}, region::kNodeItself, Hold(*node_.room));
+  Slot slot = slot_for_coroutine(exec, {}, region::kNodeItself, Hold(*node_.room));
   slot.run.conversation()->run(execution_->routine(*slot.run.conversation()));
   converse(std::move(slot), asked);
 }
 
 void Pipeline::end_execution() {
   const std::unique_ptr<Execution> ended = std::move(execution_);
-  const Command* lone = ended->lone_command();
-  if (lone == nullptr && ended->is_aborted()) note_aborted_flushes(node_, session_, ended->transaction());
-  if (lone != nullptr && !has_hung_up_ && ended->has_failed_without_effect()) {
-    lone_ = ended->next_attempt(session_);
-    if (lone_) return;
-    node_.statistics->go_on(lone->number);
-    writer(replies_.next(), session_.protocol)
-        .error(redirects_ ? redirects_->make_retryable(ended->error(), session_) : ended->error());
-    replies_.recount();
-  }
+  if (ended->is_aborted()) note_aborted_flushes(node_, session_, ended->transaction());
   if (ended->has_lost_writes()) {
     failed_.note(first_slot_ - 1, EntryKind::none, Errc::unavailable);
     failed_.note_written(first_slot_, received_);
   }
-  end_transaction();
-}
-
-void Pipeline::end_transaction() {
-  lone_.reset();
   timer_.end_transaction(session_);
   note_cross_slot();
   if (replies_.held.is_active()) {

@@ -19,6 +19,7 @@
 #include "region/resp/dispatch/command_run.h"
 #include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/transactions/failed_writes.h"
+#include "region/resp/transactions/lone_command.h"
 
 namespace atolldb::resp {
 
@@ -58,9 +59,7 @@ class Pipeline {
   bool tick(Instant now, std::vector<Asked>& asked);
   void prepare(Request& request) const;
 
-  void end_with(BytesView error) {
-    is_in_transaction() ? void(last_error_ = error) : reply_error(Bytes(error));
-  }
+  void end_with(BytesView error) { execution_ ? void(last_error_ = error) : reply_error(Bytes(error)); }
   void end_input() {
     ended_ = true;
     abandon_wait();
@@ -71,7 +70,7 @@ class Pipeline {
     return is_interrupted_ = is_interrupted_ || hang_up_.may_repeat_writes(session_, has_input);
   }
   void abandon_wait() {
-    if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
+    if (barrier_ != nullptr && !execution_ && !slots_.back().lone) barrier_->blocking.is_abandoned = true;
   }
 
   bool is_known() const { return node_.access->knows(session_.who); }
@@ -82,11 +81,11 @@ class Pipeline {
   bool is_blocked() const;
   region::Deferral deferral_of(uint32_t slot, uint32_t number) const;
   size_t commands_in_flight() const { return slots_.size(); }
-  bool has_commands() const { return !slots_.empty() || is_in_transaction() || read_ahead_.is_waiting(); }
+  bool has_commands() const { return !slots_.empty() || execution_ || read_ahead_.is_waiting(); }
   bool has_work() const { return has_commands() || !replies_.held.empty(); }
   bool is_half_done() const {
-    return is_in_transaction() || read_ahead_.is_waiting() || (barrier_ != nullptr && barrier_writes_) ||
-           !splits_.empty() ||
+    return execution_ || lone_commands_ > 0 || read_ahead_.is_waiting() ||
+           (barrier_ != nullptr && barrier_writes_) || !splits_.empty() ||
            (replies_.held.is_active() &&
             (!replies_.held.empty() || (!slots_.empty() && barrier_ == nullptr)));
   }
@@ -117,7 +116,10 @@ class Pipeline {
  private:
   static constexpr size_t kUnreadBeforeSignIn = 64U << 10;
 
+  enum class OpenRead : uint8_t { none, first_request, goes_on };
+
   struct Slot {
+    std::unique_ptr<LoneCommand> lone;  // This outlives the task of its attempt, which is in `run`.
     CommandRun run;
     Call::Later later = nullptr;
     std::optional<region::Behind> behind;  // the largest lag of its responses
@@ -129,9 +131,11 @@ class Pipeline {
     bool done = false;
     bool read = false, writes = false;
     bool of_script = false;  // its reply may be any error, and says nothing of the region
-    uint32_t items = 0;      // its share of ConnectionLimits::pipeline_items_max
-    Hold held;               // the memory of the unanswered request
-    Output reply;            // rendered before its turn
+    OpenRead open_read = OpenRead::none;
+    uint64_t group = 0;  // This is RequestOrder's number for the group of an open read.
+    uint32_t items = 0;  // its share of ConnectionLimits::pipeline_items_max
+    Hold held;           // the memory of the unanswered request
+    Output reply;        // rendered before its turn
     size_t reply_bytes = 0;
 
     // Marks the command as answered, and returns the bytes that now wait for their turn.
@@ -151,19 +155,23 @@ class Pipeline {
     request.r = 0;
     request.needs_quorum |= region::is_read(request.op);
   }
-  bool is_in_transaction() const { return execution_ != nullptr || lone_ != nullptr; }
   void run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                    std::vector<Asked>& asked);
   void begin_coroutine(const Command& command, const std::vector<BytesView>& words, region::Who who,
                        std::vector<Asked>& asked);
   Slot slot_for_coroutine(const Command& command, const std::vector<BytesView>& words, region::Who who,
                           Hold&& hold);
+  Conversation& open_conversation(Slot& slot, const std::vector<BytesView>& words, uint8_t database,
+                                  region::Who who, Hold&& hold);
   // Returns false if the coroutine has already ended.
   bool converse(Slot&& slot, std::vector<Asked>& asked);
   void queue(const Command& command, const std::vector<BytesView>& words);
   void take_asked(uint32_t slot, std::vector<Asked>& asked);
   void finish_request(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked);
   void deliver(uint32_t number, uint32_t part, region::Response&& response, std::vector<Asked>& asked);
+  void continue_task(uint32_t number, std::vector<Asked>& asked);
+  void end_task(uint32_t number);
+  void end_command(Slot& slot, uint32_t number);
   uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
   bool refuse_after_failure(const Command& command);
   void note_cross_slot() { node_.statistics->cross_slot.note_client(session_, node_); }
@@ -173,9 +181,15 @@ class Pipeline {
   void run_transaction(std::vector<Asked>& asked);
   void begin_step(std::vector<Asked>& asked);
   void end_execution();
-  void end_transaction();
-  bool try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error);
-  bool try_restart(Slot& slot);
+  void begin_lone(const Command& command, const std::vector<BytesView>& words, region::Who who,
+                  std::vector<Asked>& asked);
+  Conversation& reopen(Slot& slot, const std::vector<BytesView>& words, Hold&& hold);
+  void make_lone(Slot& slot, const std::vector<BytesView>& words);
+  void await_attempt(Slot& slot);
+  void begin_attempt(std::vector<Asked>& asked);
+  bool try_restart(uint32_t number);
+  bool try_read_later(uint32_t number, const Response& first_page);
+  void pause_group(Slot& slot);
   [[gnu::cold]] void answer_beside_splits(uint32_t slot, uint32_t number, Response&& response,
                                           std::vector<Asked>& asked);
   void renew_holds(std::vector<Asked>& asked);
@@ -201,8 +215,7 @@ class Pipeline {
   Conversation* barrier_ = nullptr;  // No command begins until this coroutine has ended.
   bool barrier_writes_ = false;
   std::unique_ptr<Execution> execution_;
-  std::unique_ptr<Execution> lone_;  // This attempt of a lone command begins when no slot is left.
-  Bytes last_error_;                 // This error follows the execution's reply.
+  Bytes last_error_;  // This error follows the execution's reply.
   PostponedReads postponed_;
   RequestOrder order_;
   std::map<uint32_t, Split> splits_;  // by slot
@@ -220,6 +233,7 @@ class Pipeline {
   bool is_interrupted_ = false;
   bool has_hung_up_ = false;  // The rest of the latest command's reply is dropped.
   size_t items_in_flight_ = 0;
+  size_t lone_commands_ = 0, paused_groups_ = 0;
   size_t awaiting_turn_ = 0;               // So many coroutines wait until all earlier commands are answered.
   bool ended_ = false;                     // The client sends nothing more.
   std::optional<Instant> wrong_password_;  // `wrong_slot_` has waited for its error since this time.

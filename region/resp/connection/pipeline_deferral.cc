@@ -10,7 +10,8 @@ region::Deferral Pipeline::deferral_of(uint32_t slot, uint32_t number) const {
   const uint32_t index = slot - first_slot_;
   if (index >= slots_.size()) return Deferral::none;
   const Conversation* conversation = slots_[index].run.conversation();
-  if (execution_) return conversation != nullptr && conversation->renewals ? Deferral::none : Deferral::wait;
+  if (execution_ || slots_[index].lone)
+    return conversation != nullptr && conversation->renewals ? Deferral::none : Deferral::wait;
   if (all_commands()[slots_[index].command].has(Command::kBlocks)) return Deferral::none;
   if (order_.is_bundle(number) || (conversation != nullptr && !conversation->is_at_first_request()))
     return Deferral::wait;

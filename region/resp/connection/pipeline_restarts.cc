@@ -3,45 +3,121 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/resp/connection/lone_command.h"
+#include "region/request/refusals.h"
 #include "region/resp/connection/pipeline.h"
+#include "region/resp/connection/way.h"
 #include "region/resp/dispatch/one_group.h"
-#include "region/resp/transactions/execution.h"
 
 namespace atolldb::resp {
 
-// Tries to run the command as a transaction of its own. Returns false if it has to run as its ordinary
-// coroutine instead. Otherwise it has become `lone_`, or a refusal has been written to `error`.
-bool Pipeline::try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error) {
-  if (!node_.takes_transactions() || prefers_availability(command, words, session_, node_) ||
-      Transaction::bytes_of(words) > Transaction::kBytesMax)
-    return false;
-  auto transaction = std::make_shared<Transaction>(*node_.room);
-  if (!transaction->queue(command, words).has_value()) {
-    lone_ = std::make_unique<Execution>(std::move(transaction), session_, node_);
-    timer_.begin_transaction(command, words, session_);
-  } else {
-    if (command.has(Command::kWrite)) note_refused_write(command, Errc::busy);
-    node_.statistics->go_on(command.number);
-    writer(error, session_.protocol).error(Failure(ErrorCode::busy, kNoRoomForCommands));
+// -- Lone commands
+
+void Pipeline::begin_lone(const Command& command, const std::vector<BytesView>& words, region::Who who,
+                          std::vector<Asked>& asked) {
+  node_.statistics->begin(command.number);
+  postponed_.note_coroutine(next_slot());
+  Slot& slot = slots_.emplace_back();
+  slot.command = command.number;
+  slot.protocol = session_.protocol;
+  slot.begun = read_ahead_.start_time();
+  slot.ticket = timer_.begin(command, words, session_, slot.begun);
+  barrier_ = &open_conversation(slot, {}, session_.database, who, Hold(*node_.room));
+  barrier_writes_ = barrier_->writes;
+  make_lone(slot, words);
+  take_turn(asked);
+}
+
+// Drops the slot's task, and gives the command a fresh conversation. Later commands may have changed the
+// session, so the database and the user are those of the old conversation.
+Conversation& Pipeline::reopen(Slot& slot, const std::vector<BytesView>& words, Hold&& hold) {
+  const Conversation* old = slot.run.conversation();
+  const bool is_barrier = barrier_ == old;
+  Conversation& fresh = open_conversation(slot, words, old->database, old->who, std::move(hold));
+  if (is_barrier) barrier_ = &fresh;
+  return fresh;
+}
+
+void Pipeline::make_lone(Slot& slot, const std::vector<BytesView>& words) {
+  slot.lone = std::make_unique<LoneCommand>(all_commands()[slot.command], words, *node_.room);
+  ++lone_commands_;
+  await_attempt(slot);
+}
+
+void Pipeline::await_attempt(Slot& slot) {
+  reopen(slot, {}, Hold(*node_.room)).awaits_turn = true;
+  ++awaiting_turn_;
+}
+
+// Requires: the oldest command is a lone command, and has a fresh conversation.
+void Pipeline::begin_attempt(std::vector<Asked>& asked) {
+  Slot& slot = slots_.front();
+  const Command& command = all_commands()[slot.command];
+  Conversation* conversation = slot.run.conversation();
+  if (!session_.is_bulk && failed_.refuses(command)) {
+    node_.statistics->reject(command.number);
+    node_.statistics->leave();
+    conversation->reply.error(failed_.refusal());
+    return end_task(first_slot_);
   }
+  node_.statistics->go_on(command.number);
+  if (slot.lone->is_atomic()) {
+    conversation->run(slot.lone->run(*conversation, node_));
+    return continue_task(first_slot_, asked);
+  }
+  const std::vector<BytesView> words = slot.lone->words();
+  Hold hold(*node_.room);
+  if (!hold.grow(task_bytes(command, words))) {
+    conversation->reply.error(Failure(ErrorCode::busy, kNoRoomForCommands));
+    return slot.lone->prepare_next_attempt(*conversation) ? await_attempt(slot) : end_task(first_slot_);
+  }
+  conversation = &reopen(slot, words, std::move(hold));
+  conversation->who = region::kNodeItself;  // The rights to the keys have been checked.
+  Call call{Words<BytesView>(words), session_, node_, random_, conversation->reply};
+  slot.run.begin(command, call, RunsOn::port);
+  continue_task(first_slot_, asked);
+}
+
+// Restarts a suspended task as a lone command if needed. That is possible only while no later command can
+// have used the command's keys.
+bool Pipeline::try_restart(uint32_t number) {
+  Slot& slot = slots_[number - first_slot_];
+  Conversation& conversation = *slot.run.conversation();
+  if (!conversation.is_past_first_question() || slot.lone || execution_ || splits_.contains(number) ||
+      (barrier_ != &conversation && slot.open_read == OpenRead::none))
+    return false;
+  if (!std::exchange(conversation.may_restart, false) && !conversation.writes_portions) return false;
+  const Command& command = all_commands()[slot.command];
+  const std::vector<BytesView> words(conversation.words.begin(), conversation.words.end());
+  if (!(conversation.writes_portions || restarts_as_transaction(command, words)) ||
+      !can_be_lone(command, words, session_, node_))
+    return false;
+  make_lone(slot, words);
   return true;
 }
 
-// Restarts the slot's command as a transaction if needed, and then returns true so that its coroutine is
-// dropped. Only a command that blocks later commands (`barrier_`) can restart, since none of those has begun.
-bool Pipeline::try_restart(Slot& slot) {
-  Conversation& conversation = *slot.run.conversation();
-  const bool is_asked = conversation.writes_portions && !execution_;
-  if (!conversation.is_past_first_question() || barrier_ != &conversation) return false;
-  if (!std::exchange(conversation.may_restart, false) && !is_asked) return false;
-  const Command& command = all_commands()[slot.command];
-  const std::vector<BytesView> words(conversation.words.begin(), conversation.words.end());
-  if (!is_asked && !restarts_as_transaction(command, words)) return false;
-  if (!try_make_lone(command, words, conversation.output)) return false;
-  timer_.hand_to_transaction(slot.ticket);
+// -- Open reads
+
+void Pipeline::pause_group(Slot& slot) {
+  slot.open_read = OpenRead::goes_on;
+  ++paused_groups_;
+  order_.pause(slot.group);
+}
+
+// Drops a first page for which this node or the coordinator has no room, because the pipeline's other reads
+// have used it. The read then runs in its turn, when the client has taken the earlier replies.
+bool Pipeline::try_read_later(uint32_t number, const Response& first_page) {
+  const bool can_wait = number != first_slot_ || replies_.is_backed_up();
+  if (!region::is_refused_for_large_replies(first_page) &&
+      (!can_wait || node_.room->fits_unread(bytes_of_values(first_page), replies_.unread_bytes())))
+    return false;
+  Slot& slot = slots_[number - first_slot_];
+  const Words<Bytes>& words = slot.run.conversation()->words;
+  pause_group(slot);
+  make_lone(slot, {words.begin(), words.end()});
   return true;
 }
+
+// -- Commands that go on key by key
 
 // Delivers a response while commands go on in portions, or may begin to. RequestOrder takes a refused call to
 // be in flight until its command ends, so the later commands on that group wait.

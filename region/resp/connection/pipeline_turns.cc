@@ -2,7 +2,8 @@
 //
 // Scripts of different keys end in any order, and their messages leave in the order of the commands. A script
 // that starts again in another group follows the earlier commands on that group. A pipelined EXEC also takes
-// turns to pass on a large reply as fast as its client reads.
+// turns to pass on a large reply as fast as its client reads, and each attempt of a lone command awaits its
+// turn.
 
 #include <utility>
 
@@ -35,10 +36,16 @@ std::optional<Response> Pipeline::refusal_of_new_start() const {
 void Pipeline::take_turn(std::vector<Asked>& asked) {
   while (awaiting_turn_ > 0) {
     Conversation* first = slots_.front().run.conversation();
-    if (first == nullptr || !first->awaits_turn || (!first->output.empty() && replies_.is_backed_up()))
+    const LoneCommand* lone = slots_.front().lone.get();
+    if (first == nullptr || !first->awaits_turn || (lone != nullptr && !lone->is_due()) ||
+        ((lone != nullptr || !first->output.empty()) && replies_.is_backed_up()))
       return;
     first->awaits_turn = false;
     --awaiting_turn_;
+    if (lone != nullptr) {
+      begin_attempt(asked);
+      continue;
+    }
     auto refusal = std::exchange(first->starts_again, false) ? refusal_of_new_start() : std::nullopt;
     if (!refusal) {
       replies_.append_part(std::move(first->output));

@@ -42,6 +42,10 @@ void PostponedReads::note_coroutine(uint32_t slot) {
   if (begin_ < end_) add(slot, State::any_key);
 }
 
+void PostponedReads::note_coroutine(uint32_t slot, KeyView group) {
+  if (begin_ < end_) add(slot, State::final).key_hash = KeyHash{}(group);
+}
+
 void PostponedReads::forget(uint32_t slot) {
   if (begin_ == end_ || entries_[begin_].slot != slot || ++begin_ < end_) return;
   begin_ = end_ = 0;

@@ -32,6 +32,8 @@ class PostponedReads {
                     const Placement& placement = {});
   // The command makes several requests, on any keys.
   void note_coroutine(uint32_t slot);
+  // The command makes several requests, all on this group.
+  void note_coroutine(uint32_t slot, KeyView group);
   // The slot was the oldest one, and has been answered.
   void forget(uint32_t slot);
 

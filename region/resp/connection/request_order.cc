@@ -86,9 +86,7 @@ void RequestOrder::note_unrecorded(const Request& request, Record& record) {
     record.unrecorded = std::exchange(latest, gates_.end());
 }
 
-void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last) {
-  Asked& one = asked.back();
-  if (!uses_keys(one.request.op)) return;
+inline RequestOrder::Record& RequestOrder::add_record(Asked& one, EntryKind kind) {
   if (node_.stretched && gates_.first() == gates_.end()) left_at_ = node_.statistics->now();
   const auto number = kOrderedBit | static_cast<uint32_t>(gates_.end());
   Record& record = gates_.add();
@@ -101,9 +99,36 @@ void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last
   }
   if (node_.placement.by_slots && may_share_group(one.request, node_.placement))
     note_group(one.request, record);
+  return record;
+}
+
+void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last) {
+  Asked& one = asked.back();
+  if (!uses_keys(one.request.op)) return;
+  Record& record = add_record(one, kind);
   if (node_.placement.by_slots) note_unrecorded(one.request, record);
   if (record.key != record.group || record.kind != EntryKind::none || owes_lane_ || !lanes_.empty())
     hold_if_needed(record, asked, is_last);
+}
+
+uint64_t RequestOrder::admit_open_read(std::vector<Asked>& asked) {
+  Record& record = add_record(asked.back(), EntryKind::none);
+  record.is_open = true;
+  record.key = kAnyKeys;
+  if (node_.placement.by_slots) note_unrecorded(asked.back().request, record);
+  hold_if_needed(record, asked, false);
+  return record.group;
+}
+
+void RequestOrder::pause(uint64_t group) {
+  if (canary("write_passes_open_read")) return;
+  Lane& lane = lanes_.at(group);
+  lane.key = kAnyKeys;
+  ++lane.in_flight;
+}
+
+void RequestOrder::resume(uint64_t group) {
+  if (!canary("write_passes_open_read") && --lanes_.at(group).in_flight == 0) due_.push_back(group);
 }
 
 void RequestOrder::hold_if_needed(Record& record, std::vector<Asked>& asked, bool is_last) {
@@ -189,11 +214,12 @@ bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   const uint64_t first_key = record_of(lane.held.front()).key;
   if (lane.held.size() == 1 || first_key == kUnordered || !node_.placement.by_slots) return false;
   Bundle bundle(*node_.access, node_.bundles_pops());
-  bool is_needed = first_key == kAnyKeys, has_unrecorded = false, saves_wait = false;
+  bool is_needed = first_key == kAnyKeys, has_unrecorded = false, saves_wait = false, has_open = false;
   auto end = lane.held.begin();
   for (; end != lane.held.end() && bundle.size() < lane.bundle_max; ++end) {
     const Record& record = record_of(*end);
-    if (record.is_gated || !bundle.try_add(*end)) break;
+    if (record.is_gated || (has_open && record.writes) || !bundle.try_add(*end)) break;
+    has_open |= record.is_open;
     is_needed = is_needed || record.key != first_key;
     saves_wait |= has_unrecorded && record.writes;
     has_unrecorded |= record.unrecorded.has_value();
@@ -260,9 +286,27 @@ void RequestOrder::finish_bundle(Lane& lane, Response&& response, std::vector<An
     return;
   }
   lane.bundle_max = std::min(lane.bundle_max + 1 + lane.bundle_max / 4, Bundle::kRequestsMax);
-  std::vector<Response> responses = Bundle::split(lane.bundled, std::move(response));
-  auto own = responses.begin();
-  for (const Asked& member : std::exchange(lane.bundled, {})) conclude(member, std::move(*own++), answers);
+  member_responses_ = Bundle::split(lane.bundled, std::move(response));
+  ending_ = &lane;
+  conclude_members(answers);
+}
+
+// Behind an open read that goes on, the members are sent again, or they would show an older state than it.
+// The next bundle is short, because further large collections may follow.
+void RequestOrder::conclude_members(std::vector<Answer>& answers) {
+  Lane& lane = *ending_;
+  size_t next = member_responses_.size() - lane.bundled.size();
+  if (lane.in_flight > 0) {
+    lane.bundle_max = next;
+    lane.held.splice(lane.held.begin(), lane.bundled);
+  }
+  for (bool is_open = false; !is_open && !lane.bundled.empty(); lane.bundled.pop_front()) {
+    is_open = record_of(lane.bundled.front()).is_open;
+    conclude(lane.bundled.front(), std::move(member_responses_[next++]), answers);
+  }
+  if (!lane.bundled.empty()) return;
+  ending_ = nullptr;
+  member_responses_ = std::vector<Response>();
 }
 
 // Answers a request that has not left by itself.

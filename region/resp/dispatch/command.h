@@ -118,6 +118,7 @@ struct Command {
     kMatches = 1ULL << 46,      // matches a pattern against channels, or against all that it reads
 
     // These flags name the state of the connection or node that the command controls.
+    kMarksNext = 1ULL << 49,      // only says whether the client will cache the next command's reply
     kAuthenticates = 1ULL << 50,  // may change the connection's user
     kChecksHealth = 1ULL << 51,   // may fail while applications should use another region
     kSetsQuorum = 1ULL << 52,     // the commands before it have to be answered first

@@ -4,6 +4,14 @@
 
 namespace atolldb::resp {
 
+size_t task_bytes(const Command& command, const std::vector<BytesView>& words) {
+  constexpr size_t kOfRequest = sizeof(Request) + sizeof(Response);
+  size_t bytes =
+      sends_portions(command) ? kOfRequest + words.size() * sizeof(Bytes) : words.size() * kOfRequest;
+  for (const BytesView word : words) bytes += sizeof(Bytes) + 2 * word.size();
+  return bytes;
+}
+
 Conversation& CommandRun::open(std::vector<Bytes>&& words, Protocol protocol, uint8_t database,
                                const Node& node, Prng& random, Hold&& hold) {
   conversation_ =

@@ -16,6 +16,12 @@ namespace atolldb::resp {
 // (one_group.h).
 enum class RunsOn : uint8_t { port, write_buffer, locked_keys, coordinator };
 
+// Estimates the memory of a command's task: its arguments, and one request and response for each or for all.
+size_t task_bytes(const Command& command, const std::vector<BytesView>& words);
+inline bool sends_portions(const Command& command) {
+  return command.routine == nullptr || command.has(Command::kPortions);
+}
+
 class CommandRun {
  public:
   // Creates the state of the command's coroutine, for an owner that configures this state before begin().

@@ -8,7 +8,6 @@
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/protocol/script_digest.h"
 #include "region/resp/transactions/commit_in_turn.h"
-#include "region/resp/transactions/failed_writes.h"
 #include "region/resp/transactions/left_out.h"
 
 namespace atolldb::resp {
@@ -29,8 +28,6 @@ constexpr size_t kHeldReplyBytesMax = 32U << 20;
 constexpr int kCommitAttemptsMax = 8;
 // The requests of a commit across groups are small, and each further batch of them would wait for a commit.
 constexpr size_t kCommitRequestsAtOnce = 2'048;
-// The second attempt follows the first at once. Each further attempt waits for the connection's next tick.
-constexpr int kLoneAttemptsMax = 12;
 
 // Returns false for commands that are safe to repeat. EXEC may still reply with null after such commands.
 bool may_change_something(const Command& command) {
@@ -57,26 +54,25 @@ bool may_pass_next_time(const LockedGroups& locked) {
 
 Execution::Execution(Session& session, const Node& node)
     : Execution(std::move(session.queued), std::exchange(session.watched, {}), false,
-                node.takes_transactions(), session, node) {
+                node.takes_transactions(), {session}, node) {
   session_ = &session;
 }
 
-Execution::Execution(std::shared_ptr<const Transaction> lone, const Session& session, const Node& node,
-                     bool is_atomic)
-    : Execution(std::move(lone), {}, true, is_atomic, session, node) {}
+Execution::Execution(std::shared_ptr<const Transaction> lone, const Conversation& c, const Node& node)
+    : Execution(std::move(lone), {}, true, true, {*c.session, c.reply.protocol(), c.database, c.who}, node) {}
 
 Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
-                     bool is_atomic, const Session& session, const Node& node)
+                     bool is_atomic, const Caller& caller, const Node& node)
     : node_(node),
-      protocol_(session.protocol),
+      protocol_(caller.protocol),
       is_atomic_(is_atomic),
       transaction_(std::move(transaction)),
       watched_(std::move(watched)),
-      plan_(transaction_->commands(), session.database, watched_, node.placement, is_lone),
+      plan_(transaction_->commands(), caller.database, watched_, node.placement, is_lone),
       replies_(transaction_->commands(), *node.room),
       messages_(transaction_->commands()),
-      grant_(grant_of(node, session.who, session)),
-      rights_(node.access->key_rights(session.who)),
+      grant_(grant_of(node, caller.who, caller.session)),
+      rights_(node.access->key_rights(caller.who)),
       retries_commit_(!is_lone) {
   if (plan_.scripts_to_probe(node).empty())
     plan_steps();
@@ -106,24 +102,6 @@ void Execution::plan_steps() {
   messages_.take();
 }
 
-// A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
-// because a full disk may still have room for small removals. A commit across groups stays atomic, or fails.
-std::unique_ptr<Execution> Execution::next_attempt(const Session& session) const {
-  const QueuedCommand& queued = plan_.commands().front();
-  const ErrorCode code = stopped_by_.code;
-  const bool is_too_large = code == ErrorCode::too_large || code == ErrorCode::not_offered ||
-                            (code == ErrorCode::full && key_use(*queued.command) == KeySpec::kRemoves);
-  const bool has_two_phases = running_.kind == Step::Kind::groups && node_.commits_across_groups();
-  const bool splits = is_too_large && is_atomic_ && !has_two_phases &&
-                      !queued.command->has(Command::kIsolated | Command::kOneGroup, queued.views());
-  if (!splits && (code != ErrorCode::busy || attempt_ >= kLoneAttemptsMax)) return nullptr;
-  auto next = std::make_unique<Execution>(transaction_, session, node_, is_atomic_ && !splits);
-  next->attempt_ = attempt_ + 1;
-  next->awaits_tick_ = !splits && attempt_ > 1;
-  return next;
-}
-
-// The rights to the keys have been checked, and the user may not send the requests of a commit.
 Task<> Execution::run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
                              Output& reply) {
   Writer writer(reply, c.reply.protocol(), *node.statistics);
@@ -131,19 +109,24 @@ Task<> Execution::run_within(Conversation& c, const Node& node, std::optional<Ke
   auto transaction = std::make_shared<Transaction>(*node.room);
   if (transaction->queue(*find_command(words.front()), words))
     co_return writer.error(Failure(ErrorCode::busy, kNoRoomForCommands));
-  Execution execution(std::move(transaction), *c.session, node);
+  Execution execution(std::move(transaction), c, node);
   execution.woken_for_ = woken_for;
   execution.retries_commit_ = true;
   execution.may_share_ = false;
+  co_await execution.run_steps(c, reply);
+  if (execution.has_failed_without_effect()) writer.error(execution.error());
+}
+
+// The rights to the keys have been checked, and the user may not send the requests of a commit.
+Task<> Execution::run_steps(Conversation& c, Output& reply) {
   const region::Who user = std::exchange(c.who, region::kNodeItself);
-  while (!execution.write_next(reply)) {
-    execution.begin_step(true);
-    co_await execution.routine(c);
-    execution.end_step({}, false, {});
+  while (!write_next(reply)) {
+    begin_step(true);
+    co_await routine(c);
+    end_step({}, false, {});
   }
   c.who = user;
   c.names_databases = false;
-  if (execution.has_failed_without_effect()) writer.error(execution.error());
 }
 
 // -- Steps
@@ -229,10 +212,8 @@ bool Execution::has_lost_writes() const {
   return is_stopped() && std::ranges::any_of(transaction_->commands(), writes);
 }
 
-// A lone command stops only for a reason that may pass.
 void Execution::note_reply(const Output& reply, bool changes, const RefusalCheck& check, bool of_script) {
-  const std::optional<Error> refusal = check.refusal_in(reply);
-  if (refusal && (!plan_.is_lone() || is_temporary(general_code(refusal->code)))) return stop(Failure(reply));
+  if (check.refusal_in(reply)) return stop(Failure(reply));
   if (!of_script && reply.outcome().code == ErrorCode::unknown) stop(Failure(reply));
   note_done(changes);
 }

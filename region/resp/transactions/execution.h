@@ -32,10 +32,9 @@ class Execution {
  public:
   // Takes the session's queued commands and watched keys. Both arguments outlive the execution.
   Execution(Session& session, const Node& node);
-  // Makes the first attempt of a command outside MULTI. The session's watched keys are not affected. Unless
-  // `is_atomic` is set, the command runs as its ordinary coroutine.
-  Execution(std::shared_ptr<const Transaction> lone, const Session& session, const Node& node,
-            bool is_atomic = true);
+  // Makes an attempt of a lone command, with the conversation's protocol, database and user. The session's
+  // watched keys are not affected.
+  Execution(std::shared_ptr<const Transaction> lone, const Conversation& c, const Node& node);
   Execution(const Execution&) = delete;
   Execution& operator=(const Execution&) = delete;
 
@@ -43,6 +42,12 @@ class Execution {
   // `woken_for` is the key for which the client has been woken.
   static Task<> run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
                            Output& reply);
+  // Runs all steps of a lone command, and writes its reply. Requires: has_no_group() is false.
+  Task<> run_steps(Conversation& c, Output& reply);
+  // Returns whether the command names a key that no transaction may use, and has to get its own error.
+  bool has_no_group() const {
+    return !steps_.empty() && steps_.front().kind == Step::Kind::command && steps_.front().groups.empty();
+  }
 
   bool can_begin() const;
   // Requires: can_begin(). Returns the command that the connection is to run, or nullptr if the step is
@@ -67,19 +72,22 @@ class Execution {
   // Returns whether the execution was stopped, and has writes that may not have taken effect.
   bool has_lost_writes() const;
   const Failure& error() const { return stopped_by_; }
-
-  // Returns nullptr for EXEC.
-  const Command* lone_command() const { return plan_.is_lone() ? plan_.commands().front().command : nullptr; }
-  // Returns nullptr if the error is final. Requires: a lone command has failed without an effect.
-  std::unique_ptr<Execution> next_attempt(const Session& session) const;
-  bool is_due() const { return !awaits_tick_; }
-  void tick() { awaits_tick_ = false; }
+  bool is_stopped() const { return stopped_by_.code != ErrorCode::none; }
+  // Returns whether the latest step was a commit across groups that could not have ended halfway.
+  bool has_two_phases() const { return running_.kind == Step::Kind::groups && node_.commits_across_groups(); }
 
  private:
-  Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
-            bool is_atomic, const Session& session, const Node& node);
+  // Describes the connection at the time at which it began the transaction.
+  struct Caller {
+    const Session& session;
+    Protocol protocol = session.protocol;
+    uint8_t database = session.database;
+    region::Who who = session.who;
+  };
 
-  bool is_stopped() const { return stopped_by_.code != ErrorCode::none; }
+  Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
+            bool is_atomic, const Caller& caller, const Node& node);
+
   bool has_ended() const { return steps_.empty() && !is_running_ && messages_.empty(); }
   Task<> probe_scripts(Conversation& c);
   void plan_steps();
@@ -132,14 +140,13 @@ class Execution {
   // This is set once a step has changed the session's settings. A null reply restores these earlier settings.
   std::optional<SessionSettings> settings_at_exec_;
   std::optional<Consistency> before_early_steps_;  // The commit anticipates its settings from here.
-  int attempt_ = 1;
   bool retries_commit_;       // A commit across groups that has failed with BUSY is repeated within its step.
   bool may_share_ = true;     // Such a commit may be shared with other connections.
   bool any_done_ = false;     // A command was executed, or may have been.
   bool has_changed_ = false;  // A command may have changed something, so the reply cannot be null.
   bool has_checked_watches_ = false, watch_failed_ = false, has_skipped_ = false;
   Failure stopped_by_;  // the error of the first step that was not executed
-  bool has_head_ = false, is_written_ = false, awaits_tick_ = false;
+  bool has_head_ = false, is_written_ = false;
 };
 
 }  // namespace atolldb::resp

@@ -68,7 +68,7 @@ Task<> Execution::run_groups(Conversation& c) {
 Task<> Execution::lead_commit(Conversation& c, const Member& leader) {
   std::shared_ptr<const Transaction> joined = join_commands(leader.members, *node_.room);
   if (!joined) co_return;
-  Execution shared(std::move(joined), {}, false, true, *c.session, node_);
+  Execution shared(std::move(joined), {}, false, true, {*c.session}, node_);
   if (shared.steps_.size() != 1 || shared.steps_.front().kind != Step::Kind::groups) co_return;
   shared.begin_step();
   std::optional<LockedGroups> locked;

@@ -1,4 +1,4 @@
-#include "region/resp/connection/lone_command.h"
+#include "region/resp/connection/way.h"
 
 #include <algorithm>
 
@@ -48,29 +48,51 @@ bool may_write_in_pipeline(const Command& command, const std::vector<BytesView>&
          stores_from_sources(command);
 }
 
+// Returns whether the session has chosen to be served this command without a quorum, which a transaction
+// needs. These conditions mirror region/core/routing/ways.cc, which decides if a request needs a quorum.
+bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                          const Node& node) {
+  const auto is_elsewhere = [&node](const region::SeenIn& seen) { return seen.region != node.region_id; };
+  if (command.has(Command::kIsolated | Command::kOneGroup, words) ||
+      (session.on_behind != region::OnBehind::stale && std::ranges::any_of(session.seen, is_elsewhere)))
+    return false;
+  if (!command.has(Command::kWrite)) return reads_weakly(session.r, node) && session.watched.tokens.empty();
+  const bool reads_first = command.routine != nullptr && !command.has(Command::kOneStep);
+  return writes_weakly(session.w, node) && !reads_first && !is_conditional_zadd(command, words) &&
+         !command.has(Command::kLooksFirst);
+}
+
+// A weak session cannot use the bundles that keep the order of a group's reads.
+bool may_be_open_read(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                      const Node& node) {
+  return !command.has(Command::kWrite | Command::kBlocks) && restarts_as_transaction(command, words) &&
+         !reads_weakly(session.r, node) && !writes_weakly(session.w, node) && node.takes_transactions();
+}
+
 }  // namespace
 
 // Blocking pops send transactions by themselves.
-Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
-                       const Node& node) {
-  if (!session.write_checks.empty()) return Isolation::one_request;
+Way way_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
+           const Node& node, bool is_pipelined) {
+  if (is_pipelined && joins_pipeline(command, words, session, node)) return Way::joined;
+  if (!session.write_checks.empty()) return Way::group;
   if (command.has(Command::kIsolated)
           ? node.placement.by_slots
           : !command.has(Command::kBlocks) &&
                 spans_one_group(command, words, session.database, node.placement)) {
-    if (prefers_availability(command, words, session, node)) return Isolation::none;
+    if (prefers_availability(command, words, session, node)) return Way::direct;
     const bool is_short =
         command.has(Command::kOneStep) && Transaction::bytes_of(words) <= kOneRequestBytesMax;
-    return is_short ? Isolation::one_request : Isolation::lone_command;
+    return is_short ? Way::group : Way::lone;
   }
-  const bool is_lone = command.has(Command::kIsolated) || comes_in_portions(command, words.size()) ||
-                       is_large_zadd(command, words) || stores_into_source(command, words) ||
-                       repeats_its_key(command, words) ||
-                       moves_or_stores_across_groups(command, words, session, node);
-  if (is_lone) return Isolation::lone_command;
-  const bool calls_groups = repeats_one_of_its_groups(command, words, session.database, node.placement) &&
-                            node.has_format_15() && !prefers_availability(command, words, session, node);
-  return calls_groups ? Isolation::each_group : Isolation::none;
+  if (command.has(Command::kIsolated) || comes_in_portions(command, words.size()) ||
+      is_large_zadd(command, words) || stores_into_source(command, words) ||
+      repeats_its_key(command, words) || moves_or_stores_across_groups(command, words, session, node))
+    return Way::lone;
+  if (repeats_one_of_its_groups(command, words, session.database, node.placement) && node.has_format_15() &&
+      !prefers_availability(command, words, session, node))
+    return Way::each_group;
+  return is_pipelined && may_be_open_read(command, words, session, node) ? Way::open_read : Way::direct;
 }
 
 // An older coordinator would let a joined command take the item that its bundle has pushed for a blocked
@@ -98,26 +120,10 @@ bool restarts_as_transaction(const Command& command, const std::vector<BytesView
          sole_key_of(command, words).has_value();
 }
 
-// These conditions mirror way_of() in region/core/routing/ways.cc, which decides if a request needs a quorum.
-bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
-                          const Node& node) {
-  const auto is_elsewhere = [&node](const region::SeenIn& seen) { return seen.region != node.region_id; };
-  if (command.has(Command::kIsolated | Command::kOneGroup, words) ||
-      (session.on_behind != region::OnBehind::stale && std::ranges::any_of(session.seen, is_elsewhere)))
-    return false;
-  if (!command.has(Command::kWrite)) return reads_weakly(session.r, node) && session.watched.tokens.empty();
-  const bool reads_first = command.routine != nullptr && !command.has(Command::kOneStep);
-  return writes_weakly(session.w, node) && !reads_first && !is_conditional_zadd(command, words) &&
-         !command.has(Command::kLooksFirst);
-}
-
-// A session that may wait for another region keeps the usual timeout, so that it learns of the lag in time.
-void make_patient(region::Request& request, const Session& session) {
-  if (!region::is_transaction(request.op)) return;
-  set_flag(request, region::TransactionFlag::yields);
-  // A commit across groups keeps its other locks while it waits for a lost request.
-  if (region::arg::HasCommitStep::of(request)) return;
-  if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
+bool can_be_lone(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                 const Node& node) {
+  return node.takes_transactions() && !prefers_availability(command, words, session, node) &&
+         Transaction::bytes_of(words) <= Transaction::kBytesMax;
 }
 
 }  // namespace atolldb::resp

@@ -1,0 +1,40 @@
+#pragma once
+// Chooses how the port runs a command outside MULTI that is more than one plain request
+// (docs/internals/replication/transactions.md, rule 24).
+
+#include <vector>
+
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+enum class Way : uint8_t {
+  // The command's own task runs at the port. Some such commands restart as `lone` if they ask a second time.
+  direct,
+  // This is `direct` for a pipelined read of one key. Later commands begin while its first request is in
+  // flight, because that request usually completes the read (request_order.h).
+  open_read,
+  // The command is one call of its group's coordinator (dispatch/one_group.h).
+  group,
+  // This is `group` for a command that would otherwise delay its pipeline by a round trip between sites.
+  joined,
+  // The command makes one plain request or one call for each of its groups (dispatch/each_group.h).
+  each_group,
+  // The command is a transaction of its own, which begins in its turn (transactions/lone_command.h).
+  lone,
+};
+
+// Returns the way as far as the arguments show it. `is_pipelined` says that other commands surround this one.
+Way way_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
+           const Node& node, bool is_pipelined);
+// Returns whether the way of a pipelined command is Way::joined.
+bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                    const Node& node);
+// Returns whether a direct command that asks a second time has to begin again as a transaction. The first
+// round of such a command has no effect, so small collections cost nothing extra.
+bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words);
+// Returns false if the command has to run as Way::direct in place of Way::lone.
+bool can_be_lone(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                 const Node& node);
+
+}  // namespace atolldb::resp
