@@ -130,19 +130,8 @@ std::vector<Part> plan_parts(const Conversation& c, const Node& node, const Comm
   return parts;
 }
 
-}  // namespace
-
-bool repeats_one_of_its_groups(const Command& command, std::span<const BytesView> words, uint8_t database,
-                               const Placement& placement) {
-  const auto step = static_cast<size_t>(command.key_step);
-  if (!command.has(Command::kEachKey) || !placement.by_slots || words.size() <= 3 * step) return false;
-  const KeysByGroup sorted(command, words, database, placement);
-  return sorted.parts().size() > 1 && sorted.parts().size() < sorted.key_count();
-}
-
 // A group that exceeds the limits of one update goes on key by key, as it does when it is the only group.
-Task<std::vector<Response>> ask_each_group(Conversation& c, const Node& node, std::vector<Request> requests) {
-  if (!c.calls_each_group) co_return co_await c.ask_all(std::move(requests));
+Task<std::vector<Response>> call_groups(Conversation& c, const Node& node, std::vector<Request> requests) {
   const Command& command = *find_command(c.words[0]);
   const KeysByGroup sorted(command, std::span<const Bytes>(c.words), c.database, node.placement);
   std::vector<Part> parts = plan_parts(c, node, command, sorted);
@@ -179,6 +168,25 @@ Task<std::vector<Response>> ask_each_group(Conversation& c, const Node& node, st
   answers = co_await c.ask_all(std::move(single));
   for (size_t i = 0; i < split_keys.size(); ++i) responses[split_keys[i]] = std::move(answers[i]);
   co_return responses;
+}
+
+Task<std::vector<Response>> ask_each_key(Conversation& c, std::vector<Request> requests) {
+  co_return co_await c.ask_all(std::move(requests));
+}
+
+}  // namespace
+
+bool repeats_one_of_its_groups(const Command& command, std::span<const BytesView> words, uint8_t database,
+                               const Placement& placement) {
+  const auto step = static_cast<size_t>(command.key_step);
+  if (!command.has(Command::kEachKey) || !placement.by_slots || words.size() <= 3 * step) return false;
+  const KeysByGroup sorted(command, words, database, placement);
+  return sorted.parts().size() > 1 && sorted.parts().size() < sorted.key_count();
+}
+
+Task<std::vector<Response>> ask_each_group(Conversation& c, const Node& node, std::vector<Request> requests) {
+  return c.calls_each_group ? call_groups(c, node, std::move(requests))
+                            : ask_each_key(c, std::move(requests));
 }
 
 }  // namespace atolldb::resp
