@@ -141,6 +141,28 @@ TEST_CASE("open reads: the reads of one group share a bundle, which no write joi
   CHECK(f.only().request.op == Op::del);
 }
 
+TEST_CASE("open reads: a page does not go into the receipt of earlier writes", "[resp]") {
+  OpenReads f;
+  f.send_lines("INCR {g}a\nINCR {g}b\nHGETALL {g}c\n");
+  f.answer_bundle({{}, {}});
+  CHECK(f.only().request.op == Op::hgetall);
+}
+
+TEST_CASE("open reads: a later token waits, so that it cannot fail the read's further requests", "[resp]") {
+  OpenReads f;
+  f.send_lines("HGETALL a\nATOLL.TOKEN token FAIL\nGET b\n");
+  CHECK(f.only().request.op == Op::hgetall);
+}
+
+TEST_CASE("open reads: only a few reads of values are in flight before one", "[resp]") {
+  const auto [read, in_flight] = GENERATE(table<Bytes, size_t>({{"GET", 8}, {"TTL", 20}}));
+  OpenReads f;
+  Bytes lines;
+  for (const char key : BytesView("0123456789")) lines += read + " s" + key + "\nHGETALL h" + key + "\n";
+  f.send_lines(lines);
+  CHECK(f.asked.size() == in_flight);
+}
+
 TEST_CASE("open reads: a member of a bundle goes on, the reads behind it are sent again", "[resp]") {
   OpenReads f;
   f.send_lines("SMEMBERS {g}a\nHGETALL {g}b\nHLEN {g}b\n");

@@ -74,6 +74,7 @@ std::optional<Failure> check_health(Session& session, const Node& node) {
 // Returns whether the command must wait for all earlier commands:
 // - EXEC and commands on all keys must see their effects.
 // - After a change of quorum, requests take other paths and could overtake earlier requests.
+// - A session token must not apply to the later requests of an open read.
 // - A blocking pop must not leave after its client has gone.
 // - An entry of several requests, such as SMOVE, must not wait halfway.
 // - A read must not overtake a WATCH, and the watched keys must stay until their tokens have arrived.
@@ -88,6 +89,7 @@ bool Admission::follows_all(const Command* command, const std::vector<BytesView>
             group_of_pipelined_exec(session, node_) != KeyView(*pipeline.exec_group()));
   if (command == nullptr || !takes(command->arity, words.size())) return false;
   if (command->has(Command::kSetsQuorum) || follows_for_messages(*command, pipeline)) return true;
+  if (command->control == Control::token && pipeline.has_open_read()) return true;
   if (pipeline.exec_group() && follows_pipelined_exec(*command, words, pipeline, node_)) return true;
   if (joins_pipeline(*command, words, session, node_)) return false;
   if (pipeline.may_hold_requests() && (command->has(Command::kBlocks) || command->control == Control::reset))

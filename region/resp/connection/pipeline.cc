@@ -210,7 +210,7 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
   const bool may_ask_again =
       !(command.has(Command::kOneStep) || way == Way::joined) || conversation.asks_again;
   const bool is_open = way == Way::open_read && may_ask_again && conversation.is_at_first_request() &&
-                       region::reads_key(conversation.op_of(0));
+                       region::reads_key(conversation.op_of(0)) && !awaits_many_values();
   if (is_open) {
     slot.open_read = OpenRead::first_request;
     items_in_flight_ += slot.items = kItemsOfOpenRead;

@@ -93,6 +93,7 @@ class Pipeline {
   bool has_input_ended() const { return ended_; }
   bool is_interrupted() const { return is_interrupted_; }
   bool has_hung_up() const { return has_hung_up_; }
+  bool has_open_read() const;
   bool may_hold_requests() const { return order_.may_hold_any(); }
   std::optional<Instant> gathers_until() const { return order_.gathers_until(); }
   void end_gathering() { order_.end_gathering(); }
@@ -188,6 +189,7 @@ class Pipeline {
   void await_attempt(Slot& slot);
   void begin_attempt(std::vector<Asked>& asked);
   bool try_restart(uint32_t number);
+  bool awaits_many_values() const;
   bool try_read_later(uint32_t number, const Response& first_page);
   void pause_group(Slot& slot);
   [[gnu::cold]] void answer_beside_splits(uint32_t slot, uint32_t number, Response&& response,

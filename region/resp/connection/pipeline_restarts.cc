@@ -97,6 +97,24 @@ bool Pipeline::try_restart(uint32_t number) {
 
 // -- Open reads
 
+bool Pipeline::has_open_read() const {
+  const auto is_open = [](const Slot& slot) { return slot.open_read != OpenRead::none && !slot.done; };
+  return order_.may_hold_any() && std::ranges::any_of(slots_, is_open);
+}
+
+// Any of these reads may return a large value, and the commands behind an open read can keep it from being
+// repeated (postponed_reads.h). The node must therefore have room for all their replies.
+bool Pipeline::awaits_many_values() const {
+  constexpr ptrdiff_t kValueReadsMax = 4;
+  const std::span<const Command> commands = all_commands();
+  return kValueReadsMax <= std::ranges::count_if(slots_, [commands](const Slot& slot) {
+           if (slot.done || slot.open_read != OpenRead::none) return false;
+           const Command& command = commands[slot.command];
+           return command.has(Command::kReadOnly) &&
+                  (command.has(Command::kReadsValues) || !command.has(Command::kFast));
+         });
+}
+
 void Pipeline::pause_group(Slot& slot) {
   slot.open_read = OpenRead::goes_on;
   ++paused_groups_;

@@ -214,12 +214,15 @@ bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   const uint64_t first_key = record_of(lane.held.front()).key;
   if (lane.held.size() == 1 || first_key == kUnordered || !node_.placement.by_slots) return false;
   Bundle bundle(*node_.access, node_.bundles_pops());
-  bool is_needed = first_key == kAnyKeys, has_unrecorded = false, saves_wait = false, has_open = false;
+  bool is_needed = first_key == kAnyKeys, has_unrecorded = false, saves_wait = false, has_open = false,
+       has_write = false;
   auto end = lane.held.begin();
   for (; end != lane.held.end() && bundle.size() < lane.bundle_max; ++end) {
     const Record& record = record_of(*end);
-    if (record.is_gated || (has_open && record.writes) || !bundle.try_add(*end)) break;
     has_open |= record.is_open;
+    has_write |= record.writes;
+    // The receipt of a write would put the page of an earlier or later open read into every log.
+    if (record.is_gated || (has_open && has_write) || !bundle.try_add(*end)) break;
     is_needed = is_needed || record.key != first_key;
     saves_wait |= has_unrecorded && record.writes;
     has_unrecorded |= record.unrecorded.has_value();

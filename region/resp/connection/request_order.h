@@ -9,8 +9,8 @@
 //   leaves no receipt. After a failover, such a request could neither be looked up nor be repeated.
 // - A queue entry waits for earlier writes of other groups (entry_gates.h). Only its own group waits with it.
 // - An *open read* may need further requests after its first. No later request of its group is answered or
-//   takes effect until the read has ended. Only reads follow it in a bundle, and they are sent again if it
-//   goes on.
+//   takes effect until the read has ended. It shares a bundle only with other reads, and those behind it are
+//   sent again if it goes on.
 // - The oldest unanswered request is in flight after each call of release(), unless its group is gathering,
 //   or is paused for an open read.
 //

@@ -101,7 +101,7 @@ bool splits_after(const Conversation& c, const Response& response) {
 }
 
 // The delete of a single key has no size limit (rule 90), and neither has a removal in portions. A store
-// goes on as its ordinary coroutine, as it does when it is sent alone (Execution::next_attempt()).
+// goes on as its ordinary coroutine, as it does when it is sent alone (lone_command.h).
 Task<> run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
   // The rights have been checked, and the user may only read some of the keys.

@@ -285,7 +285,7 @@ void KeyCommands::answer(region::Response&& response) {
 }
 
 // A single command outside MULTI keeps its error as a reply if there is nothing to discard. Its sender would
-// otherwise try it again without a transaction (Execution::next_attempt()).
+// otherwise try it again without a transaction (lone_command.h).
 void KeyCommands::fail_if_refused(const Output& reply) {
   if (!has_written_ && (region::is_yielding(*transaction_) || region::arg::HasChecks::of(*transaction_)))
     return;
