@@ -42,14 +42,17 @@ class GroupScripts(SharedClusterTest):
             run.result()
         self.assertIn(b"%d" % rounds, seen, "the updates have entered one by one")
 
-    def test_a_script_does_not_restart_until_all_its_keys_have_expired(self):
+    def test_a_script_ends_while_its_keys_expire_and_keeps_those_that_it_has_seen(self):
         def change_all(client, command):
             client.call("EVAL", "for i = 1, 2000 do redis.call('SET', i, 1, 'PX', 10 * i) end", 1, "first")
             return client.call("EVAL", "local n = 0 for i = 1, 2000 do n = n + redis.call('EXISTS', i) "
                                "redis.call(ARGV[1], i, 1000) end for i = 1, 1e7 do end return n", 1, "first", command)
 
         self.assertGreater(change_all(self.connect(2), "SET"), 0)
-        self.assertRegex(str(change_all(self.connect(3), "EXPIRE")), "^TIMEOUT .* kept expiring")
+        client = self.connect(3)
+        extended = change_all(client, "EXPIRE")
+        self.assertGreater(extended, 0)
+        self.assertEqual(client.call("DBSIZE"), extended)
 
     def test_short_commands_cannot_buffer_unbounded_values(self):
         client = self.connect(4)

@@ -17,7 +17,7 @@ from installation import Installation
 from resp_client import Client
 
 SLOW_DISK = os.environ.get("SLOW_DISK", "build/tests/cluster/libslow_disk.so")
-NODES = ("eu-1", "eu-2")
+NODES, PARTITIONS = ("eu-1", "eu-2"), 16
 UNDECIDED = r"transaction \d+ has kept keys of partition {} locked at eu-1 for \d+ s, .* decision of partition {}\b"
 
 
@@ -64,12 +64,12 @@ class Phases(ClusterTest):
     def status(self) -> str:
         return " ".join(self.site.atoll("status", "-t", self.file, check=False).stdout.split())
 
-    def test_500_groups_prepare_without_waiting_for_each_other(self) -> None:
+    def test_all_partitions_prepare_without_waiting_for_each_other(self) -> None:
         client, keys = self.connect(), [f"user:{number}" for number in range(500)]
         with self.held_log("eu-1"), self.held_log("eu-2"):
             begin(client, [words for key in keys for words in (["HSET", key, "name", key], ["EXPIRE", key, 6000])])
-            wait_until("all groups but one have prepared",
-                       lambda: sum(map(self.uncommitted_updates, NODES)) >= len(keys) - 1)
+            wait_until("all partitions but one have prepared",
+                       lambda: sum(map(self.uncommitted_updates, NODES)) >= PARTITIONS - 1)
         reply = client.read()
         has_timed_out = str(reply).startswith("EXECABORT nothing was done")
         if not has_timed_out:
