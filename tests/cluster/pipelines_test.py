@@ -61,7 +61,7 @@ class PipelinesTest(SharedClusterTest):
 
     def test_key_expires_during_the_script_that_deletes_it_and_only_del_is_published(self):
         client = self.client("eu-1")
-        client.config_set("notify-keyspace-events", "Kgx")
+        client.config_set("notify-keyspace-events", "Kgxs")
         self.addCleanup(client.config_set, "notify-keyspace-events", "")
         events = self.enterContext(client.pubsub(ignore_subscribe_messages=True))
         events.subscribe("__keyspace@0__:job")
@@ -74,12 +74,15 @@ class PipelinesTest(SharedClusterTest):
         wait_until("events arrive", is_subscribed)
         script = "local found = redis.call('DEL', KEYS[1]) for i = 1, 30000000 do end return found"
         wait_until("the script finds the key", lambda: client.set("job", 1, px=50) and client.eval(script, 1, "job"))
-        client.set("job", 1)
-        client.rename("job", "{job}done")
+        client.sadd("job", "last")
         names = []
-        while names[-1:] != ["rename_from"]:
-            names += [message["data"] for message in [events.get_message(timeout=1)] if message]
-        self.assertEqual(names[-3:], ["expire", "del", "rename_from"])
+
+        def has_last_event():
+            names.extend(message["data"] for message in iter(events.get_message, None))
+            return "sadd" in names
+
+        wait_until("the last event arrives", has_last_event)
+        self.assertEqual(names[-3:], ["expire", "del", "sadd"])
 
     def test_large_pipeline_needs_fewer_log_records_than_it_has_keys(self):
         keys, client = keys_named("item", 10_000), self.client("eu-1")

@@ -75,7 +75,7 @@ void group_keeps_order(uint64_t seed) {
   expect(s.serve(Duration::seconds(5)) == "+OK\r\n+OK\r\n+OK\r\n", "the writes do not succeed");
 }
 
-// The hash has two pages. In a bundle, the first HLEN is answered before the port knows that.
+// The hash has two pages, so its read has to wait for its turn behind the delayed SET.
 void open_read_keeps_order(uint64_t seed) {
   PipelineStage s(seed, seed % 3 != 0);
   const Bytes key = seed % 3 == 1 ? "{g}hash" : "hash";
@@ -83,9 +83,10 @@ void open_read_keeps_order(uint64_t seed) {
   for (int field = 0; field < 1'500; ++field) fields += " " + std::to_string(field) + " v";
   s.send_lines("HSET " + key + fields + "\n");
   s.serve(Duration::seconds(1));
-  s.send_lines("HKEYS " + key + "\nHLEN " + key + "\nDEL " + key + "\nHKEYS " + key + "\n");
+  s.hold("job");
+  s.send_lines("SET job 1\nHKEYS " + key + "\nHLEN " + key + "\nDEL " + key + "\nHKEYS " + key + "\n");
   const Bytes replies = s.serve(Duration::seconds(5));
-  expect(replies.starts_with("*1500\r\n") && replies.ends_with(":1500\r\n:1\r\n*0\r\n"),
+  expect(replies.starts_with("+OK\r\n*1500\r\n") && replies.ends_with(":1500\r\n:1\r\n*0\r\n"),
          "a write overtakes a read of several pages: " + replies.substr(0, 100));
 }
 
