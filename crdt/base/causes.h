@@ -14,7 +14,8 @@ inline constexpr Errc kNeedsOperator{128};  // Unlike an outage, this refusal la
 inline constexpr Errc kNeedsUpgrade{129};   // This refusal lasts too, and no router repeats the request.
 inline constexpr Errc kLargeReplies{130};
 inline constexpr Errc kUnknownOperation{131};
-inline constexpr Errc kUnknownRight{132};  // The access check does not know the operation.
+inline constexpr Errc kUnknownRight{132};    // The access check does not know the operation.
+inline constexpr Errc kSeveralUpdates{140};  // The commands of a transaction cannot form one update.
 // The message of each further cause begins with its Redis code, because older nodes pass it on unchanged.
 inline constexpr Errc kNotOffered{133};
 inline constexpr Errc kCrossSlot{134};
@@ -35,6 +36,7 @@ constexpr Errc general_code(Errc code) {
   if (code == cause::kNeedsUpgrade) return Errc::version;
   if (code == cause::kLargeReplies) return Errc::busy;
   if (code == cause::kUnknownRight) return Errc::forbidden;
+  if (code == cause::kSeveralUpdates) return Errc::refused;
   return code == cause::kNoStream ? Errc::not_found : Errc::invalid;
 }
 

@@ -10,6 +10,7 @@
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/wire.h"
 #include "region/request/refusals.h"
+#include "region/request/request_transaction.h"
 
 namespace atolldb::region {
 namespace {
@@ -300,6 +301,8 @@ void take_cause(Response& failure) {
   failure.hidden &= kBelowCause;
   if (top == cause::kNone) failure.cause = cause_from_older_node(failure.code, failure.message);
   if (is_cause(top)) failure.cause = top;
+  if (failure.code == Errc::refused && failure.message == kNeedsSeveralUpdates)
+    failure.cause = cause::kSeveralUpdates;
 }
 
 void put_response(Writer& out, const Response& response) {

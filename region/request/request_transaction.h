@@ -97,8 +97,8 @@ inline constexpr size_t kTransactionReplyBytesMax = 1U << 30;
 // A reply of at least this size that equals the previous large reply is sent as an empty string.
 inline constexpr size_t kLargeReplyBytes = 16u << 10;
 
-// A coordinator refuses commands that cannot form one update with Errc::refused. Version 0.4 recognizes that
-// refusal by this message.
+// A coordinator refuses commands that cannot form one update with this message. Versions before 0.8 send no
+// cause, so the message must not change.
 inline constexpr const char* kNeedsSeveralUpdates =
     "a command on siblings cannot share an update with the transaction's other writes; nothing was done";
 

@@ -8,6 +8,7 @@
 #include "crdt/encoding/wire.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
+#include "region/request/request_transaction.h"
 
 namespace atolldb::region {
 
@@ -227,6 +228,7 @@ TEST_CASE("request codec: a refusal, only an older node's wording decides its ca
   Bytes older = hex("93010295cd188008010a");
   crdt::Writer(older).str(kTooManyLargeReplies);
   CHECK(is_refused_for_large_replies(decode_responses(older)->front()));
+  CHECK(received(rejected(Errc::refused, kNeedsSeveralUpdates)).cause == cause::kSeveralUpdates);
 }
 
 TEST_CASE("request codec: an unknown operation, only its own request is lost", "[client]") {

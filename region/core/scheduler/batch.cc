@@ -250,7 +250,7 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
       return {Errc::refused, "a blocked client has to pop between these commands; send them separately"};
     // A removal has no size limit once it is alone.
     if (removal_ && arg::IsBundle::of(transaction)) return crdt::needs_portions();
-    if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
+    if (draft_.needs_several_updates()) return {cause::kSeveralUpdates, kNeedsSeveralUpdates};
     if (const Status fits = check_size(draft_.latest_key()); !fits) return fits.error();
     steps_ += kStepsOfRequest + commands_->take_steps() +
               (reply_bytes() - bytes_before) / ScriptBudget::kBytesInStep;
