@@ -334,7 +334,8 @@ def check(scenario: str, mutation: str) -> None:
     if scenario == "locks":
         check_locks(mutation)
     elif scenario == "expiry":
-        Graph(Expiry(), lambda s: expiry_moves(s, mutation)).require_progress(lambda s: s.watermark == "sent", ("work",))
+        graph = Graph(Expiry(), lambda s: expiry_moves(s, mutation))
+        graph.require_progress(lambda s: s.watermark == "sent", ("work",))
     else:
         Graph(State(), Commit(scenario, mutation).moves).require_progress(is_settled, ("work",))
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Updates of several keys of one group, and wide updates of several groups, under elections that stop halfway (rule 47).
+"""Updates of several keys, which lie in one group or in several groups, under elections that stop halfway (rule 47).
 
 Three replicas have R = W = 2. Records travel one by one, and an election may follow any step. A deposed coordinator
 does nothing more; coordinator_model.py covers its messages. A key's content is the set of the writes that it reflects.
