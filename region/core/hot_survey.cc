@@ -43,7 +43,6 @@ std::optional<NodeNumber> HotSurvey::coordinator_to_report(const Partition& part
 }
 
 void HotSurvey::on_asked(NodeNumber from, const AskHotKeys& asked) {
-  if (node_.region_of(from) != node_.region) return;
   const Bytes report = encode_hot_report(own_report());
   work_.out.send(from, HotAnswer{asked.token, report});
 }

@@ -7,6 +7,7 @@
 #include "crdt/base/canary.h"
 #include "region/core/clocks/clock_probes.h"
 #include "region/core/replica/predecessors.h"
+#include "topology/peer_messages.h"
 
 namespace atolldb::region {
 
@@ -15,6 +16,13 @@ namespace {
 bool hears_of_higher_epochs() { return !canary("fenced_goes_on"); }
 
 }  // namespace
+
+#define ATOLL_CORE_MESSAGE(number, name, Message, ...)                                                  \
+  void Inbox::on(const Message& m) {                                                                    \
+    constexpr topology::MessageRules kRules = topology::rules_of_message(number);                       \
+    if (kRules.admits({.is_from_region = is_from_region_, .is_joining = node_.own.joining})) handle(m); \
+  }
+#include "topology/peer_messages.def"
 
 // Returns the partition, or nullptr if the message must be ignored. A message between replicas counts only if
 // its sender is a replica, and its epoch number is low enough for real elections to have reached it.
@@ -27,10 +35,10 @@ Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch, bool needs_no
     parts_.hurry();
   else
     parts_.partitions.wake(*partition);
-  if (node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
+  if (epoch.number > kEpochNumberMax) return nullptr;
   if (!partition->listens_to(from_) && !partition->counts_in(epoch, from_) &&
       !canary("who_has_left_is_heard")) {  // The sender has left the ring, and may not know that.
-    if (epoch.number > 0 && epoch < partition->promised() && node_.region_of(from_) == node_.region)
+    if (epoch.number > 0 && epoch < partition->promised())
       work_.out.send(from_, Fenced{id, partition->promised()});
     return nullptr;
   }
@@ -54,7 +62,7 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
 
 // These handlers pass messages to the local replica. If a message deposes this node's coordinator, the
 // coordinator is shut down at once.
-void Inbox::on(const Prepare& m) {
+void Inbox::handle(const Prepare& m) {
   Acceptor* acceptor = admit_to_acceptor(m);
   if (acceptor != nullptr && !parts_.exchanges.merges_from_outside(m.partition, m.epoch))
     acceptor->prepare(from_, m);
@@ -73,10 +81,10 @@ void Inbox::append_with_own_value(const Append& m) {
   Append whole = m;
   whole.entries.front().delta = delta;
   whole.value_of_forward = 0;
-  on(whole);
+  handle(whole);
 }
 
-void Inbox::on(const Append& m) {
+void Inbox::handle(const Append& m) {
   if (m.value_of_forward != 0) return append_with_own_value(m);
   if (admit_sender(m.partition, m.epoch, m.number != 0) != nullptr)
     if (const auto numbered = parts_.partitions.acceptor(m.partition).append(from_, m, source().process))
@@ -85,11 +93,11 @@ void Inbox::on(const Append& m) {
 }
 
 // The updates follow as Appends. Their partitions can meanwhile reach the processor's cache all at once.
-void Inbox::on(const StreamAppend& m) {
+void Inbox::handle(const StreamAppend& m) {
   for (const PartitionId id : m.partitions) parts_.partitions.preload(id);
 }
 
-void Inbox::on(const StreamCommit& m) {
+void Inbox::handle(const StreamCommit& m) {
   const auto updates = work_.received_numbers.take_committed(source(), m);
   for (const NumberedUpdate& update : updates) parts_.partitions.preload(update.partition);
   for (const NumberedUpdate& update : updates)
@@ -97,16 +105,16 @@ void Inbox::on(const StreamCommit& m) {
       parts_.partitions.acceptor(update.partition).commit(source(), update);
 }
 
-void Inbox::on(const Progress& m) {
+void Inbox::handle(const Progress& m) {
   if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->progress(from_, m);
 }
 
-void Inbox::on(const Raise& m) {
+void Inbox::handle(const Raise& m) {
   if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->raise(from_, m);
   parts_.coordinators.retire_if_deposed(m.partition);
 }
 
-void Inbox::on(const RaiseAll& m) {
+void Inbox::handle(const RaiseAll& m) {
   RaisedAll raised{m.stamp, {}};
   std::vector<PartitionId> ids;
   for (const auto& [id, epoch] : m.epochs) {
@@ -119,13 +127,13 @@ void Inbox::on(const RaiseAll& m) {
   for (const auto& [id, epoch] : m.epochs) parts_.coordinators.retire_if_deposed(id);
 }
 
-void Inbox::on(const RaisedAll& m) {
-  for (const auto& [id, epoch] : m.epochs) on(Raised{id, epoch, m.stamp});
+void Inbox::handle(const RaisedAll& m) {
+  for (const auto& [id, epoch] : m.epochs) handle(Raised{id, epoch, m.stamp});
 }
 
 // The sender may still rely on the acknowledgements of a disk that this node has lost.
-void Inbox::on(const Covered& m) {
-  if (node_.own.joining || node_.own.standing != Standing::vote) return;
+void Inbox::handle(const Covered& m) {
+  if (node_.own.standing != Standing::vote) return;
   for (const SharedWatermark& watermark : m.watermarks)
     for (const PartitionId id : watermark.partitions)
       if (Partition* partition = parts_.partitions.find(id);
@@ -133,14 +141,13 @@ void Inbox::on(const Covered& m) {
         partition->remote.cover(watermark.region, watermark.stamp);
 }
 
-void Inbox::on(const TokenIssued& m) {
-  if (node_.own.joining || node_.region_of(from_) != node_.region) return;
+void Inbox::handle(const TokenIssued& m) {
   work_.hlc.observe(m.stamp, node_.data_time_ms());
   work_.effects.for_streams().tokens = true;
 }
 
-void Inbox::on(const Confirm& m) {
-  if (node_.own.joining || node_.own.standing != Standing::vote) return;
+void Inbox::handle(const Confirm& m) {
+  if (node_.own.standing != Standing::vote) return;
   Stands stands{m.round, {}};
   storage::LogPosition after;
   for (const auto& [id, epoch] : m.epochs) {
@@ -157,26 +164,26 @@ void Inbox::on(const Confirm& m) {
     work_.out.send_when(node_.store.log_end(), from_, stands);
 }
 
-void Inbox::on(const SendAgain& m) {
+void Inbox::handle(const SendAgain& m) {
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
     coordinator->on_send_again(from_, m.epoch);
 }
 
-void Inbox::on(const Ack& m) {
+void Inbox::handle(const Ack& m) {
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_ack(from_, m);
 }
 
-void Inbox::on(const StreamAck& m) {
+void Inbox::handle(const StreamAck& m) {
   if (m.process != process_of(node_.own.start, node_.own.random)) return;
   parts_.coordinators.take_votes(work_.streams.count(from_, m, node_.peers));
 }
 
-void Inbox::on(const Fenced& m) {
+void Inbox::handle(const Fenced& m) {
   if (hears_of_higher_epochs() && hear_of(m.partition, m.promised) != nullptr)
     parts_.coordinators.retire_if_deposed(m.partition);
 }
 
-void Inbox::on(const Promise& m) {
+void Inbox::handle(const Promise& m) {
   Coordinator* coordinator = parts_.coordinators.wake(m.partition);
   if (coordinator == nullptr || coordinator->epoch() != m.epoch) return;
   coordinator->on_promise(from_, m);
@@ -184,7 +191,7 @@ void Inbox::on(const Promise& m) {
   if (coordinator->active()) parts_.router.retry_parked();
 }
 
-void Inbox::on(const Late& m) {
+void Inbox::handle(const Late& m) {
   if (admit_sender(m.partition, {}) == nullptr) return;
   const Partition& partition = *parts_.partitions.peek(m.partition);
   const uint32_t stage = stage_of(partition.promised());
@@ -196,7 +203,7 @@ void Inbox::on(const Late& m) {
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_caught_up();
 }
 
-void Inbox::on(const Stands& m) {
+void Inbox::handle(const Stands& m) {
   for (const auto& [id, epoch] : m.epochs) {
     Coordinator* coordinator = parts_.coordinators.wake(id);
     if (coordinator != nullptr && coordinator->epoch() == epoch) coordinator->on_stands(from_, m.round);
@@ -204,102 +211,100 @@ void Inbox::on(const Stands& m) {
   parts_.router.shared_reads().on_confirmations();
 }
 
-void Inbox::on(const ProgressLost& m) {
+void Inbox::handle(const ProgressLost& m) {
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
     coordinator->on_progress_lost(from_, m.epoch);
 }
 
-void Inbox::on(const Raised& m) {
+void Inbox::handle(const Raised& m) {
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_raised(from_, m);
 }
 
 // A starting node joins when it has the answer. It must know by then whether it is catching up (rule 20), and
 // an earlier report may have been sent before the connection was open.
-void Inbox::on(const Hello& m) {
+void Inbox::handle(const Hello& m) {
   if (node_.peers.find(from_)->is_catching_up()) work_.out.send(from_, parts_.fitness.report());
   parts_.memory.on_hello(from_, m);
 }
 
-void Inbox::on(const Position& m) {
+void Inbox::handle(const Position& m) {
   parts_.memory.on_position(from_, m);
   if (parts_.memory.on_late_position(from_, m)) parts_.coordinators.depose_all();
 }
 
-void Inbox::on(const Witnessed& m) {
+void Inbox::handle(const Witnessed& m) {
   if (parts_.memory.on_witnessed(from_, m)) parts_.coordinators.depose_all();
 }
 
-void Inbox::on(const NeedExchange& m) {
+void Inbox::handle(const NeedExchange& m) {
   const Partition* partition = admit_sender(m.partition, m.epoch);
   if (partition == nullptr || m.epoch < partition->promised() || node_.own.standing == Standing::lost) return;
   parts_.exchanges.want(m.partition, from_, false);
 }
 
-void Inbox::on(const Offer& m) {
+void Inbox::handle(const Offer& m) {
   const Partition* partition = admit_sender(m.partition, m.epoch);
   if (partition != nullptr && !partition->data().clock().covers(m.dots))
-    on(NeedExchange{m.partition, m.epoch});
+    handle(NeedExchange{m.partition, m.epoch});
 }
 
-void Inbox::on(const AskSync& m) {
+void Inbox::handle(const AskSync& m) {
   const Partition* partition = admit_sender(m.partition, m.epoch);
   if (partition != nullptr && m.epoch == partition->promised() && node_.own.standing == Standing::vote)
     parts_.exchanges.on_ask(from_, m, *partition);
 }
 
-void Inbox::on(const SyncState& m) {
+void Inbox::handle(const SyncState& m) {
   Coordinator* coordinator = parts_.coordinators.wake(m.partition);
   if (coordinator != nullptr && coordinator->epoch() == m.epoch) coordinator->delegation().on_state(from_, m);
 }
 
-void Inbox::on(const Pull& m) {
-  if (!node_.own.joining) parts_.exchanges.on_pull(from_, m);
-}
-void Inbox::on(const Chunk& m) { parts_.exchanges.on_chunk(from_, m); }
-void Inbox::on(const ChunkPart& m) { parts_.exchanges.on_part(from_, m); }
-void Inbox::on(const ChunkAck& m) { parts_.exchanges.on_ack(from_, m); }
-void Inbox::on(const AskFetch& m) {
+void Inbox::handle(const Pull& m) { parts_.exchanges.on_pull(from_, m); }
+void Inbox::handle(const Chunk& m) { parts_.exchanges.on_chunk(from_, m); }
+void Inbox::handle(const ChunkPart& m) { parts_.exchanges.on_part(from_, m); }
+void Inbox::handle(const ChunkAck& m) { parts_.exchanges.on_ack(from_, m); }
+void Inbox::handle(const AskFetch& m) {
   if (const Partition* partition = parts_.partitions.peek(m.partition))
     parts_.memory.on_ask_fetch(from_, m, *partition);
 }
-void Inbox::on(const FetchState& m) { parts_.memory.on_fetch_state(from_, m); }
-void Inbox::on(const PullGone& m) { parts_.exchanges.on_pull_gone(from_, m); }
-void Inbox::on(const SyncNeeds& m) {
+void Inbox::handle(const FetchState& m) { parts_.memory.on_fetch_state(from_, m); }
+void Inbox::handle(const PullGone& m) { parts_.exchanges.on_pull_gone(from_, m); }
+void Inbox::handle(const SyncNeeds& m) {
   if (!m.is_addition) work_.sync_holds.release(from_);
   work_.sync_holds.add(from_, m.partitions, node_.now.monotonic);
 }
-void Inbox::on(const AskLeaf& m) {
+void Inbox::handle(const AskLeaf& m) {
   if (const Partition* partition = parts_.partitions.peek(m.partition))
     parts_.upkeep.scrub().on_ask(from_, m, *partition);
 }
-void Inbox::on(const Leaf& m) {
+void Inbox::handle(const Leaf& m) {
   Partition* partition = parts_.partitions.wake(m.partition);
   if (partition == nullptr) return;
   parts_.upkeep.scrub().on_leaf(from_, m, *partition);
   parts_.upkeep.comparisons().votes().on_leaf(from_, m, *partition);
 }
-void Inbox::on(const Compare& m) {
+void Inbox::handle(const Compare& m) {
   for (const PartitionSum& sum : m.sums)
     if (const Partition* partition = parts_.partitions.peek(sum.partition))
       parts_.upkeep.comparisons().on_sum(from_, sum, *partition);
 }
 
-void Inbox::on(const AskExpired& m) {
+void Inbox::handle(const AskExpired& m) {
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
     parts_.upkeep.expiry_surveys().answer(from_, *coordinator, m);
 }
 
-void Inbox::on(const ExpiredKeys& m) { parts_.upkeep.expiry_surveys().note_answer(from_, m); }
+void Inbox::handle(const ExpiredKeys& m) { parts_.upkeep.expiry_surveys().note_answer(from_, m); }
 
-void Inbox::on(const AskHorizon& m) {
+void Inbox::handle(const AskHorizon& m) {
   Coordinator* coordinator = parts_.coordinators.wake(m.partition);
   if (coordinator == nullptr || !coordinator->active()) return;
-  if (node_.region_of(from_) == node_.region) return coordinator->horizons().advance();
+  if (is_from_region_) return coordinator->horizons().advance();
   if (const auto own = coordinator->horizons().report(m.seen)) work_.out.send(from_, *own);
 }
 
-void Inbox::on(const Horizon& m) {
-  if (node_.region_of(from_) != node_.region) {
+void Inbox::handle(const Horizon& m) {
+  if (!is_from_region_) {
     if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
       coordinator->horizons().on_answer(node_.region_of(from_), m);
   } else if (const Partition* partition = parts_.partitions.peek(m.partition)) {
@@ -309,35 +314,33 @@ void Inbox::on(const Horizon& m) {
   }
 }
 
-void Inbox::on(const Revised& m) { parts_.moves.on_revised(from_, m); }
-void Inbox::on(const Configuration& m) {
+void Inbox::handle(const Revised& m) { parts_.moves.on_revised(from_, m); }
+void Inbox::handle(const Configuration& m) {
   parts_.versions.on_configuration(from_, process_, m);
   parts_.memory.on_gaps(from_, m);
 }
 
-void Inbox::on(const Hearing& m) {
+void Inbox::handle(const Hearing& m) {
   const Peer* peer = node_.peers.find(from_);
   // A duplicate process of a node is ignored. It hears nobody, as the peers are connected to the original.
   if (peer->speaks == process_ && parts_.fitness.note_report(from_, m)) parts_.partitions.wake_all();
 }
 
-void Inbox::on(const Forward& m) {
-  if (node_.own.joining || node_.region_of(from_) != node_.region) return;
+void Inbox::handle(const Forward& m) {
   parts_.hurry();
   parts_.router.on_forward(from_, process_, m);
 }
-void Inbox::on(const ForwardReply& m) { parts_.router.on_forward_reply(from_, m); }
+void Inbox::handle(const ForwardReply& m) { parts_.router.on_forward_reply(from_, m); }
 
-void Inbox::on(const ReadKeys& m) {
-  if (node_.region_of(from_) != node_.region) return;
+void Inbox::handle(const ReadKeys& m) {
   parts_.router.shared_reads().on_asked(from_, process_, m, parts_.router.room());
 }
-void Inbox::on(const KeysRead& m) { parts_.router.shared_reads().on_answer(from_, m); }
-void Inbox::on(const AskReadPoints& m) { parts_.router.barriers().on_asked(from_, process_, m); }
-void Inbox::on(const ReadPoints& m) { parts_.router.barriers().on_points(from_, process_, m); }
+void Inbox::handle(const KeysRead& m) { parts_.router.shared_reads().on_answer(from_, m); }
+void Inbox::handle(const AskReadPoints& m) { parts_.router.barriers().on_asked(from_, process_, m); }
+void Inbox::handle(const ReadPoints& m) { parts_.router.barriers().on_points(from_, process_, m); }
 
-void Inbox::on(const Refuse& m) {
-  if (node_.own.joining || m.start < node_.own.start) return;
+void Inbox::handle(const Refuse& m) {
+  if (m.start < node_.own.start) return;
   // If two processes share a node number, the refusal may reach the process that the peers have accepted.
   if (m.start == node_.own.start && m.random == node_.own.random) return;
   parts_.memory.note_refused(from_);
@@ -346,7 +349,7 @@ void Inbox::on(const Refuse& m) {
                 "): this one was started from an older copy of the data directory, or the other one was";
 }
 
-void Inbox::on(const Handover& m) {
+void Inbox::handle(const Handover& m) {
   Partition* partition = parts_.partitions.wake(m.partition);
   if (partition == nullptr || node_.leaving || node_.own.standing != Standing::vote) return;
   if (!parts_.coordinators.may_coordinate(*partition, m.epoch)) return;
@@ -372,40 +375,38 @@ void Inbox::on(const Handover& m) {
   parts_.coordinators.take_over(*partition);
 }
 
-void Inbox::on(const Relay& m) {
-  if (node_.own.joining || node_.peers.find(m.origin) == nullptr || node_.peers.find(m.origin)->local ||
-      node_.region_of(from_) != node_.region)
-    return;
+void Inbox::handle(const Relay& m) {
+  if (node_.peers.find(m.origin) == nullptr || node_.peers.find(m.origin)->local) return;
   wan_messages_.push_back({m.origin, m.message, true});
 }
 
-void Inbox::on(const Hint& m) { parts_.hints.on_hint(from_, m); }
-void Inbox::on(const HintKept& m) { parts_.coordinators.weak_answers().on_hint_kept(from_, m); }
-void Inbox::on(const Handoff& m) { parts_.hints.on_handoff(from_, m); }
-void Inbox::on(const HandedOff& m) { parts_.hints.on_handed_off(from_, m); }
-void Inbox::on(const AskFold& m) { parts_.folding.on(from_, m); }
-void Inbox::on(const FoldAnswer& m) { parts_.folding.on(from_, m); }
-void Inbox::on(const AskSurvey& m) { parts_.steward.on(from_, m); }
-void Inbox::on(const Survey& m) { parts_.steward.on(from_, m); }
-void Inbox::on(const AskFileVote& m) { parts_.steward.on(from_, m); }
-void Inbox::on(const FileVoted& m) { parts_.steward.on(from_, m); }
-void Inbox::on(const AskReport& m) { parts_.reports.on_asked(from_, m); }
-void Inbox::on(const AskSlowLog& m) { parts_.reports.on_asked(from_, m); }
-void Inbox::on(const Waited& m) {
+void Inbox::handle(const Hint& m) { parts_.hints.on_hint(from_, m); }
+void Inbox::handle(const HintKept& m) { parts_.coordinators.weak_answers().on_hint_kept(from_, m); }
+void Inbox::handle(const Handoff& m) { parts_.hints.on_handoff(from_, m); }
+void Inbox::handle(const HandedOff& m) { parts_.hints.on_handed_off(from_, m); }
+void Inbox::handle(const AskFold& m) { parts_.folding.on(from_, m); }
+void Inbox::handle(const FoldAnswer& m) { parts_.folding.on(from_, m); }
+void Inbox::handle(const AskSurvey& m) { parts_.steward.on(from_, m); }
+void Inbox::handle(const Survey& m) { parts_.steward.on(from_, m); }
+void Inbox::handle(const AskFileVote& m) { parts_.steward.on(from_, m); }
+void Inbox::handle(const FileVoted& m) { parts_.steward.on(from_, m); }
+void Inbox::handle(const AskReport& m) { parts_.reports.on_asked(from_, m); }
+void Inbox::handle(const AskSlowLog& m) { parts_.reports.on_asked(from_, m); }
+void Inbox::handle(const Waited& m) {
   if (node_.host.tracer != nullptr) node_.host.tracer->handle_message(from_, m.explanations);
 }
-void Inbox::on(const Report& m) { parts_.reports.on_report(from_, process_, m); }
-void Inbox::on(const Delivered& m) { compare(m); }
-void Inbox::on(const AskLeafVote& m) { compare(m); }
-void Inbox::on(const LeafVote& m) { compare(m); }
-void Inbox::on(const AskHotKeys& m) { parts_.hot.on_asked(from_, m); }
-void Inbox::on(const HotAnswer& m) { parts_.hot.on_answer(from_, m); }
-void Inbox::on(const ItemWait& m) { parts_.waiters.on(from_, m); }
-void Inbox::on(const Leads& m) { parts_.slots.on(from_, process_, m); }
-void Inbox::on(const AskClock& m) { parts_.clocks.on_asked(from_, m); }
-void Inbox::on(const ClockAnswer& m) { parts_.clocks.on_answer(from_, m); }
-void Inbox::on(const AskScripts& m) { parts_.lookups.on_asked(from_, m); }
-void Inbox::on(const Scripts& m) { parts_.lookups.on_answer(from_, m); }
+void Inbox::handle(const Report& m) { parts_.reports.on_report(from_, process_, m); }
+void Inbox::handle(const Delivered& m) { compare(m); }
+void Inbox::handle(const AskLeafVote& m) { compare(m); }
+void Inbox::handle(const LeafVote& m) { compare(m); }
+void Inbox::handle(const AskHotKeys& m) { parts_.hot.on_asked(from_, m); }
+void Inbox::handle(const HotAnswer& m) { parts_.hot.on_answer(from_, m); }
+void Inbox::handle(const ItemWait& m) { parts_.waiters.on(from_, m); }
+void Inbox::handle(const Leads& m) { parts_.slots.on(from_, process_, m); }
+void Inbox::handle(const AskClock& m) { parts_.clocks.on_asked(from_, m); }
+void Inbox::handle(const ClockAnswer& m) { parts_.clocks.on_answer(from_, m); }
+void Inbox::handle(const AskScripts& m) { parts_.lookups.on_asked(from_, m); }
+void Inbox::handle(const Scripts& m) { parts_.lookups.on_answer(from_, m); }
 
 void Inbox::on_wan(BytesView message) { wan_messages_.push_back({from_, message}); }
 

@@ -68,6 +68,7 @@ class Inbox final : private MessageHandler {
   // Sets the node and the process that have sent the following messages.
   void begin(NodeNumber from, uint32_t process, uint32_t start = 0) {
     from_ = from;
+    is_from_region_ = node_.region_of(from) == node_.region;
     process_ = process;
     start_ = start;
   }
@@ -77,10 +78,12 @@ class Inbox final : private MessageHandler {
   uint32_t process() const { return process_; }
 
  private:
-  // Every message has a handler, so a new message without one fails to link.
-#define X(number, name, Message) void on(const Message& m) override;
-  ATOLL_PEER_MESSAGES(X)
-#undef X
+  // on() checks a message against its row, and then calls handle(). A message without a handler fails to
+  // link.
+#define ATOLL_CORE_MESSAGE(number, name, Message, ...) \
+  void on(const Message& m) override;                  \
+  void handle(const Message& m);
+#include "topology/peer_messages.def"
   void on_wan(BytesView message) override;
 
   template <typename Message>
@@ -102,6 +105,7 @@ class Inbox final : private MessageHandler {
   Work& work_;
   const Parts parts_;
   NodeNumber from_{};
+  bool is_from_region_ = false;
   uint32_t process_ = 0, start_ = 0;
   std::vector<WanMessage> wan_messages_;
 };

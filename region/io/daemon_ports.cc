@@ -13,6 +13,30 @@
 namespace atolldb::region {
 namespace {
 
+bool has_ability(const Engine& engine, resp::Ability ability) {
+  using region::Feature;
+  using resp::Ability;
+  switch (ability) {
+    case Ability::transactions:
+      return engine.takes_transactions();
+    case Ability::open_drafts:
+      return engine.keeps_drafts_open();
+    case Ability::copies:
+      return engine.allows(Feature::copies);
+    case Ability::shared_reads:
+      return engine.allows(Feature::shared_reads);
+    case Ability::format_15:
+      return engine.allows(Feature::agreed_time);
+    case Ability::bundled_pops:
+      return engine.allows(Feature::bundled_pops);
+    case Ability::two_phase_commit:
+      return engine.allows(Feature::commits_across_groups);
+    case Ability::wide_updates:
+      return engine.allows(Feature::wide_updates);
+  }
+  return false;
+}
+
 resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   const topology::Region& region = daemon.topology.region(daemon.self->region);
   resp::Node out;
@@ -54,17 +78,9 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.scripts = daemon.scripts;
   out.ping_mode = daemon.settings.ping_mode;
   out.health = [&daemon] { return daemon.engine->health(); };
-  out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
-  out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
-  out.commits_across_groups = [&daemon] {
-    return daemon.engine->allows(region::Feature::commits_across_groups);
+  out.cluster_has = [&daemon, is_stretched = region.stretched](resp::Ability ability) {
+    return (is_stretched || ability != resp::Ability::bundled_pops) && has_ability(*daemon.engine, ability);
   };
-  out.has_wide_updates = [&daemon] { return daemon.engine->allows(region::Feature::wide_updates); };
-  out.copies_keys = [&daemon] { return daemon.engine->allows(region::Feature::copies); };
-  if (region.stretched)
-    out.bundles_pops = [&daemon] { return daemon.engine->allows(region::Feature::bundled_pops); };
-  out.has_format_15 = [&daemon] { return daemon.engine->allows(region::Feature::agreed_time); };
-  out.shares_reads = [&daemon] { return daemon.engine->allows(region::Feature::shared_reads); };
   // Clients compute expiry times from TIME, so a wrong clock of this machine must not show there.
   out.wall_us = [&daemon] {
     const auto own_us = static_cast<uint64_t>(read_clock(CLOCK_REALTIME).ns / 1'000);

@@ -29,6 +29,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_revision.h"
 #include "region/request/request_transaction.h"
+#include "topology/peer_messages.h"
 #include "wan/core/reach.h"
 
 namespace atolldb::node {
@@ -106,41 +107,46 @@ class Engine::Impl {
     return ok();
   }
 
-  // This table names the owner of each message type, and the conditions under which a message is dropped.
+  // Passes a message of wan/core or of a service to its owner.
   Status dispatch(Now now, const region::Node::WanMessage& message, bool direct) {
     const auto& [from, bytes, relayed] = message;
-    const bool joining = node.state().own.joining;
+    const region::NodeState& state = node.state();
+    const uint64_t type = wan::type_of(bytes);
+    if (!topology::rules_of_message(type).admits({.is_from_region = state.region_of(from) == state.region,
+                                                  .is_relayed = relayed,
+                                                  .is_joining = state.own.joining}))
+      return ok();
     port.set_relayed(relayed);
-    switch (wan::type_of(bytes)) {
+    switch (type) {
       case number_of(wan::MessageType::via):
       case number_of(wan::MessageType::probe):
-        return relayed || !direct ? ok() : handle_detour_message(now, from, bytes);
+        return direct ? handle_detour_message(now, from, bytes) : ok();
       case number_of(wan::MessageType::unheard):
         // Ignore a node's duplicate process: it hears nobody, because peers are connected to the first one.
         if (!node.runs_beside_another(from)) reach.handle_unheard(now, from);
         return ok();
-      case services::kUsersType:
-        return relayed ? ok() : users.handle_message(from, bytes);
-      case services::kPublishedType:
-      case services::kInterestsType:
-      case services::kReceiptType:
-        return joining || relayed ? ok() : broker.handle_message(now.monotonic, from, bytes);
-      case services::kEventHandoverType:
-        return joining || relayed ? ok() : notifier.handle_message(from, bytes);
-      case services::kNudgeType:
+      case services::message_type::users:
+        return users.handle_message(from, bytes);
+      case services::message_type::published:
+      case services::message_type::interests:
+      case services::message_type::receipt:
+        return broker.handle_message(now.monotonic, from, bytes);
+      case services::message_type::event_handover:
+        return notifier.handle_message(from, bytes);
+      case services::message_type::nudge:
         return tracking_port.handle_message(bytes);
-      case services::kEventFlagsType:
-        return joining ? ok() : event_setting.handle_message(from, bytes);
-      case services::kAskEventsType:
-      case services::kEventsType:
-        return joining || !audit_port ? ok() : audit_port->handle_message(from, bytes);
-      case services::kGrantsType:
-        return joining ? ok() : races.handle_message(message);
+      case services::message_type::event_flags:
+        return event_setting.handle_message(from, bytes);
+      case services::message_type::ask_events:
+      case services::message_type::events:
+        return audit_port ? audit_port->handle_message(from, bytes) : ok();
+      case services::message_type::grants:
+        return races.handle_message(message);
       case number_of(wan::MessageType::await):
       case number_of(wan::MessageType::reached):
-        return joining ? ok() : confirmations.handle_message(now.monotonic, from, bytes);
+        return confirmations.handle_message(now.monotonic, from, bytes);
       default:
-        return joining ? ok() : streams.handle_message(now, from, bytes);
+        return streams.handle_message(now, from, bytes);
     }
   }
 

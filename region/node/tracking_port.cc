@@ -16,7 +16,7 @@ struct Nudge {
 }  // namespace
 
 Status TrackingPort::handle_message(BytesView message) {
-  const auto nudge = region::decode_versioned<Nudge>(services::kNudgeType, message, "a nudge");
+  const auto nudge = region::decode_versioned<Nudge>(services::message_type::nudge, message, "a nudge");
   if (!nudge) return nudge.error();
   for (const PartitionId partition : nudge->partitions) tracker_->handle_nudge(partition);
   return ok();
@@ -30,7 +30,7 @@ void TrackingPort::flush_now() {
       for (const PartitionId partition : partitions) tracker_->handle_nudge(partition);
     } else if (state.peers.find(to) != nullptr) {
       node_.work().out.send_encoded(
-          to, region::encode_versioned(services::kNudgeType, Nudge{std::move(partitions)}));
+          to, region::encode_versioned(services::message_type::nudge, Nudge{std::move(partitions)}));
     }
   }
   node_.work().tracked.expire(state.now.monotonic);

@@ -12,10 +12,10 @@
 
 namespace atolldb::services {
 
-// These numbers are on the wire (docs/internals/formats/peer.md). wan/core has no type within their range.
-inline constexpr uint8_t kPublishedType = 100, kInterestsType = 101, kReceiptType = 102;
-inline constexpr uint8_t kEventFlagsType = 103, kEventHandoverType = 104, kNudgeType = 108;
-inline constexpr uint8_t kAskEventsType = 105, kEventsType = 106, kGrantsType = 107, kUsersType = 110;
+namespace message_type {
+#define ATOLL_SERVICE_MESSAGE(number, name, ...) inline constexpr uint8_t name = (number);
+#include "topology/peer_messages.def"
+}  // namespace message_type
 
 class PeerPort {
  public:

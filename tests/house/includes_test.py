@@ -25,8 +25,7 @@ LAYERS = {
     "region/request": ["crdt/base", "crdt", "topology"],
     "region/services": FORMS,
     "region/rdb": ["crdt/base", "crdt", "region/request"],
-    "region/core": [*FORMS, *STORE, "region/services/feed/changes.h", "region/services/slow/trace.h",
-                    "region/services/peer_port.h"],
+    "region/core": [*FORMS, *STORE, "region/services/feed/changes.h", "region/services/slow/trace.h"],
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/node": [*CORES, *STORE, "region/services"],
     "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "crdt/deltas/extent_items.h",
@@ -50,9 +49,9 @@ SUB_FOLDERS = {
     "storage": ["interface", "files", "log", "tables"],
     "region/services": ["slow", "feed", "audit", "users", "pubsub", "tracking", "diagnosis"],
     "region/core": ["formats", "cluster", "state", "clocks", "replica", "operations", "quorum", "commit", "scheduler",
-                    "coordinator", "routing", "repair", "healing"],
+                    "scheduler/older", "coordinator", "routing", "repair", "healing"],
     "region/node": ["events", "races"],
-    "region/resp": ["protocol", "dispatch", "cluster", "transactions", "commands", "waits", "connection"],
+    "region/resp": ["protocol", "dispatch", "cluster", "transactions", "older", "commands", "waits", "connection"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "joining", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "joining", "deploy", "keys",
@@ -61,6 +60,8 @@ SUB_FOLDERS = {
 }
 # This interface lies directly in its layer, but below all sub-folders.
 SHARED_BY_SUB_FOLDERS = "region/services/peer_port.h"
+# A folder of this name has what only older peers need. The code that it stands in for includes it from anywhere.
+OLDER = "/older/"
 
 # Library header -> files that may include it. Tests and benchmarks may include any.
 LIBRARIES = [
@@ -135,7 +136,7 @@ def own_header(root, path, layer, included):
     if not may_include(layer, included):
         allowed = ", ".join([layer] + LAYERS[layer])
         return 'found "{}" in {}, expected a header of {}'.format(included, layer, allowed)
-    if included != SHARED_BY_SUB_FOLDERS and points_upward(path, included):
+    if included != SHARED_BY_SUB_FOLDERS and OLDER not in included and points_upward(path, included):
         return 'found "{}" in {}, expected a header of that folder or of one before it in SUB_FOLDERS'.format(
             included, os.path.dirname(path))
     return None

@@ -4,6 +4,7 @@
 #include "region/request/request_commit.h"
 #include "region/services/diagnosis/checks.h"
 #include "tests/region/transaction_world.h"
+#include "tests/resp/abilities.h"
 
 namespace atolldb::testing::commit_tests {
 namespace {
@@ -33,7 +34,7 @@ struct CommitWorld : TransactionWorld {
 
 // Each group is then a participant, as before format 17, so that one coordinator has all participants.
 void keep_groups_apart(RedisClient& client) {
-  client.node().has_wide_updates = [] { return false; };
+  resp::set_ability(client.node(), resp::Ability::wide_updates, false);
 }
 
 const Commands kSetBoth{{"SET", "a", "new"}, {"SET", "b", "new"}};
@@ -544,7 +545,7 @@ TEST_CASE("commits: a decision takes seconds, the status names the transaction a
 TEST_CASE("commits: the cluster is older than format 16, jobs and destinations commit first (G14)",
           "[region]") {
   CommitWorld world;
-  world.client.node().commits_across_groups = [] { return false; };
+  resp::set_ability(world.client.node(), resp::Ability::two_phase_commit, false);
   world.ask(world.client, {"SADD", "a", "x"});
   world.ask(world.client, {"SADD", "b", "y"});
   Bytes order;

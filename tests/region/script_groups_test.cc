@@ -2,6 +2,7 @@
 
 #include "region/request/request_transaction.h"
 #include "tests/region/transaction_world.h"
+#include "tests/resp/abilities.h"
 
 using namespace atolldb;
 using namespace atolldb::testing;
@@ -68,7 +69,7 @@ TEST_CASE("script groups: a script names several groups and uses one, it runs on
   CHECK(at.exec(at.client, {first}) == "*1\r\n:20\r\n");
   CHECK(at.exec(at.client, {first, {"INCR", "4"}, {"INCR", "n"}}) == "*3\r\n:24\r\n:1\r\n:25\r\n");
   CHECK(at.eval("return #KEYS", {"a", "b"}) == ":2\r\n");
-  at.client.node().has_format_15 = [] { return false; };
+  resp::set_ability(at.client.node(), resp::Ability::format_15, false);
   CHECK_THAT(at.say(first), StartsWith("-CROSSSLOT "));
 }
 
@@ -152,7 +153,7 @@ TEST_CASE("script groups: a user has rules on commands, no coordinator ignores t
   at.client.node().access = std::make_shared<region::Access>(std::move(users), true, "", numbers);
   CHECK(at.eval("return call('INCR', 'a') + #ARGV", {"a"}) == ":1\r\n");
   CHECK_THAT(at.eval("call('DEL', 'a')", {"a"}), StartsWith("-NOPERM "));
-  at.client.node().has_format_15 = [] { return false; };
+  resp::set_ability(at.client.node(), resp::Ability::format_15, false);
   CHECK_THAT(at.eval("return 1", {"a"}), StartsWith("-NOPERM "));
 }
 

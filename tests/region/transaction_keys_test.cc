@@ -6,6 +6,7 @@
 #include "region/request/request_codec.h"
 #include "region/resp/protocol/script_digest.h"
 #include "tests/region/transaction_world.h"
+#include "tests/resp/abilities.h"
 
 namespace atolldb::testing {
 namespace {
@@ -291,7 +292,7 @@ TEST_CASE("transactions: a later command combines keys beside a node of version 
           "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
-  client.node().keeps_drafts_open = [] { return false; };
+  resp::set_ability(client.node(), resp::Ability::open_drafts, false);
   CHECK_THAT(world.exec(client, {{"SET", "c", "v"}, {"ATOLL.QUORUM", "0", "0"}, {"SMOVE", "a", "b", "x"}}),
              Catch::StartsWith("-EXECABORT nothing was done") && Catch::Contains("finish the upgrade"));
   CHECK(world.ask(client, {"EXISTS", "c"}) == ":0\r\n");

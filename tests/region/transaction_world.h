@@ -11,6 +11,7 @@
 #include "region/resp/connection/connection.h"
 #include "region/resp/transactions/shared_commits.h"
 #include "tests/region/world.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/encode.h"
 
 namespace atolldb::testing {
@@ -35,7 +36,9 @@ class RedisClient {
       : world_(world), at_(node), name_("cli" + std::to_string(1000 + number)), number_(number) {
     node_.wall_us = [this] { return static_cast<uint64_t>(world_.now().ns / 1000); };
     node_.placement = world.topology().placement;
-    node_.takes_transactions = node_.commits_across_groups = node_.has_wide_updates = [] { return true; };
+    resp::set_ability(node_, resp::Ability::transactions, true);
+    resp::set_ability(node_, resp::Ability::two_phase_commit, true);
+    resp::set_ability(node_, resp::Ability::wide_updates, true);
   }
 
   void send(const Words& words) { connection_.receive(resp::encode(words), asked_); }

@@ -1,6 +1,7 @@
 // Client-side caching on one connection. The test plays the coordinator, and sets the time.
 
 #include "region/request/versioned.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
@@ -210,7 +211,7 @@ TEST_CASE("caching: the session reads one replica, a cacheable read uses the quo
 
 TEST_CASE("caching: an older node may run a script, the connection closes after the reply", "[resp]") {
   CachingFixture f;
-  f.node.has_format_15 = [] { return false; };
+  set_ability(f.node, Ability::format_15, false);
   f.send({"EVAL_RO", "return redis.call('exists', 'k')", "0"});
   CHECK(f.output().empty());
   f.answer_value(f.next(), ":1\r\n");

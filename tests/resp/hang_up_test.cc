@@ -1,6 +1,7 @@
 // Which commands end with a closed connection when the region cannot answer them.
 
 #include "region/request/refusals.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp::hang_up_tests {
@@ -61,7 +62,7 @@ TEST_CASE("lost quorum: any other command fails, it gets its error", "[resp]") {
       {"", "MULTI\nHLEN up\nHDEL down f\nEXEC\n"},
   }));
   CAPTURE(earlier, commands);
-  at.node.takes_transactions = [] { return true; };
+  set_ability(at.node, Ability::transactions, true);
   at.pipeline(earlier);
   CHECK_THAT(at.pipeline(commands), Catch::Contains("UNAVAILABLE why"));
   CHECK(!at.get().closing());

@@ -1,15 +1,14 @@
 // Which commands outside MULTI become transactions, and what follows an attempt that has failed.
 
 #include "region/request/request_transaction.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
 namespace {
 
 struct Lone : Fixture {
-  Lone() {
-    node.takes_transactions = [] { return true; };
-  }
+  Lone() { set_ability(node, Ability::transactions, true); }
   void add_members(size_t count, size_t bytes_each = 1) {
     std::vector<Bytes> words(2 + count, Bytes(bytes_each, 'm'));
     words[0] = "SADD";
@@ -55,7 +54,7 @@ TEST_CASE("RESP lone command: one key is named twice, the command is one transac
 
 TEST_CASE("RESP lone command: a node runs version 0.4, SMOVE adds before it removes (G14)", "[resp]") {
   Lone at;
-  at.node.keeps_drafts_open = [] { return false; };
+  set_ability(at.node, Ability::open_drafts, false);
   at.send({"SMOVE", "b", "a", "m"});
   for (int look = 0; look < 3; ++look) at.answer_value(at.next(), "set");
   for (const region::Op op : {region::Op::sadd, region::Op::srem}) {

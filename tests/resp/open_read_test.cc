@@ -6,6 +6,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_transaction.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
@@ -17,7 +18,7 @@ struct OpenReads : Fixture {
     node.placement = {{}, 16, true, kUsualWholeDatabases};
     node.n = 3;
     node.r = node.w = 2;
-    node.takes_transactions = [] { return true; };
+    set_ability(node, Ability::transactions, true);
   }
 
   void send_lines(BytesView lines) { get().receive(lines, asked); }

@@ -4,6 +4,7 @@
 #include "region/request/request_codec.h"
 #include "region/request/request_transaction.h"
 #include "region/resp/connection/bundle.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
@@ -15,7 +16,7 @@ struct OrderFixture : Fixture {
     node.placement = {{}, 16, true, kUsualWholeDatabases};
     node.n = 3;
     node.r = node.w = 2;
-    node.takes_transactions = [] { return true; };
+    set_ability(node, Ability::transactions, true);
   }
 
   void send_lines(BytesView lines) { get().receive(lines, asked); }
@@ -71,7 +72,7 @@ TEST_CASE("order: a stretched cluster gets a pipeline, its commands share their 
   CAPTURE(lines);
   OrderFixture f;
   f.node.stretched = true;
-  f.node.bundles_pops = [] { return true; };
+  set_ability(f.node, Ability::bundled_pops, true);
   f.send_lines("SELECT 1\n" + lines);
   CHECK(f.rounds() == expected);
 }
@@ -83,7 +84,7 @@ TEST_CASE("order: a pipelined removal is too large for a transaction, it goes on
   const Errc refusal = GENERATE(Errc::too_large, Errc::full);
   OrderFixture f;
   f.node.stretched = true;
-  f.node.bundles_pops = [] { return true; };
+  set_ability(f.node, Ability::bundled_pops, true);
   f.send_lines("SELECT 1\n" + line + "\nDEL a\n");
   for (const bool is_bundle : {true, false}) {
     REQUIRE(f.asked.size() == 1);
@@ -100,7 +101,7 @@ TEST_CASE("order: a pipelined removal is too large for a transaction, it goes on
 TEST_CASE("order: a pipelined store leaves its bundle, it is as patient as a lone command", "[resp]") {
   OrderFixture f;
   f.node.stretched = true;
-  f.node.bundles_pops = [] { return true; };
+  set_ability(f.node, Ability::bundled_pops, true);
   f.send_lines("SELECT 1\n" + Bytes(GENERATE("SUNIONSTORE a b c", "COPY a b")) + "\nDEL a\n");
   for (const bool is_alone : {false, true}) {
     REQUIRE(f.asked.size() == 1);
@@ -114,7 +115,7 @@ TEST_CASE("order: a pipelined store is too large for a transaction, later comman
           "[resp]") {
   OrderFixture f;
   f.node.stretched = true;
-  f.node.bundles_pops = [] { return true; };
+  set_ability(f.node, Ability::bundled_pops, true);
   f.send_lines("SELECT 1\nPFMERGE a b c\nDEL d\n");
   for (int refusals = 0; refusals < 2; ++refusals)
     f.answer(f.next(), region::rejected(Errc::too_large, "large"));
@@ -224,7 +225,7 @@ TEST_CASE("order: a job fails while a script looks for its group, the script doe
 TEST_CASE("order: a bundle repeats a long script, it has one source if all nodes can share it", "[resp]") {
   const bool shares = GENERATE(false, true);
   OrderFixture f;
-  f.node.has_format_15 = [shares] { return shares; };
+  set_ability(f.node, Ability::format_15, shares);
   const Bytes source(2'000, 'x');
   f.send_lines("SELECT 1\nSET a 1\nSET b 1\nEVAL " + source + " 1 c\nEVAL " + source + " 1 d\n");
   REQUIRE(f.asked.size() == 1);
@@ -235,7 +236,7 @@ TEST_CASE("order: a bundle repeats a long script, it has one source if all nodes
 
 TEST_CASE("order: a node runs version 0.5, newer commands send no request", "[resp]") {
   OrderFixture f;
-  f.node.has_format_15 = [] { return false; };
+  set_ability(f.node, Ability::format_15, false);
   f.send_lines(GENERATE(as<Bytes>(), "DELIFEQ a 1\n", "MSETEX 1 a 1\n", "MULTI\nDELIFEQ a 1\nEXEC\n"));
   CHECK(f.asked.empty());
   CHECK_THAT(f.output(), Catch::Contains("works once every node"));

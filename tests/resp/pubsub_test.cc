@@ -1,15 +1,14 @@
 // One connection's part in pub/sub, against a node that answers in the order that the test chooses.
 
 #include "region/resp/dispatch/channels.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
 namespace {
 
 struct Messaging : Fixture {
-  Messaging() {
-    node.takes_transactions = [] { return true; };
-  }
+  Messaging() { set_ability(node, Ability::transactions, true); }
   void subscribe(const Bytes& channel) {
     send({"SUBSCRIBE", channel});
     answer(next(), {});
@@ -95,7 +94,7 @@ TEST_CASE("RESP scripts: they end out of order, their messages leave in order", 
 
 TEST_CASE("RESP EXEC: messages leave after the last write, and PUBLISH never after a failure", "[resp]") {
   Messaging f;
-  f.node.takes_transactions = [] { return false; };  // Each command is a step of its own.
+  set_ability(f.node, Ability::transactions, false);  // Each command is a step of its own.
   for (const Payloads& words : std::vector<Payloads>{{"MULTI"},
                                                      {"PUBLISH", "c", "1"},
                                                      {"EVAL", "x", "1", "a"},
@@ -120,7 +119,7 @@ TEST_CASE("RESP EXEC: messages leave after the last write, and PUBLISH never aft
 
 TEST_CASE("RESP3 EXEC: a message comes while the reply is half written, it follows the reply", "[resp]") {
   Messaging f;
-  f.node.takes_transactions = [] { return false; };  // Each command is a step of its own.
+  set_ability(f.node, Ability::transactions, false);  // Each command is a step of its own.
   f.send({"HELLO", "3"});
   f.subscribe("c");
   for (const Payloads& words : std::vector<Payloads>{{"MULTI"}, {"INCR", "a"}, {"INCR", "b"}, {"EXEC"}})

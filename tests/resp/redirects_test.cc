@@ -1,6 +1,7 @@
 // Which commands of the cluster port get MOVED, and which errors invite a retry.
 
 #include "region/request/refusals.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
@@ -82,7 +83,7 @@ TEST_CASE_METHOD(AtClusterPort, "cluster port: a write fails, only a safe retry 
 
 TEST_CASE_METHOD(AtClusterPort,
                  "cluster port: an error follows a large reply in a pipelined EXEC, no reply is lost") {
-  node.takes_transactions = [] { return true; };
+  set_ability(node, Ability::transactions, true);
   Bytes large;
   append_bulk(large, Bytes(2U << 20, 'v'));
   say("MULTI\r\nGET a\r\nINCR a\r\nGET a\r\nEXEC\r\nPING\r\n");

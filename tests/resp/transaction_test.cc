@@ -10,6 +10,7 @@
 #include "region/request/request_commit.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/transactions/key_commands.h"
+#include "tests/resp/abilities.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
@@ -48,7 +49,8 @@ struct Transactions : Fixture {
 // A cluster that runs groups. Every command of a group is answered 1, and every watch holds.
 struct Groups : Transactions {
   Groups() {
-    node.takes_transactions = node.commits_across_groups = [] { return true; };
+    set_ability(node, Ability::transactions, true);
+    set_ability(node, Ability::two_phase_commit, true);
   }
   void serve(size_t requests_max = SIZE_MAX) {
     for (; requests_max > 0 && !asked.empty(); --requests_max) {
@@ -83,9 +85,7 @@ struct Groups : Transactions {
 
 // The cluster is older than format 16, so its groups commit in turn.
 struct OlderGroups : Groups {
-  OlderGroups() {
-    node.commits_across_groups = [] { return false; };
-  }
+  OlderGroups() { set_ability(node, Ability::two_phase_commit, false); }
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <sstream>
 
 #include "region/resp/connection/connection.h"
+#include "tests/resp/abilities.h"
 #include "tests/sim/redis_client.h"
 
 namespace atolldb::sim {
@@ -125,7 +126,7 @@ class CacheStory {
     client->generation = world_.generation(machine);
     client->id = ++last_id_;
     client->node.placement = world_.topology().placement;
-    client->node.takes_transactions = [] { return true; };
+    resp::set_ability(client->node, resp::Ability::transactions, true);
     client->node.tracker = world_.tracker(machine);
     client->connection = std::make_unique<resp::Connection>(client->id, resp::Endpoint{.handle = client->id},
                                                             client->node, dice_, resp::ConnectionLimits());

@@ -173,7 +173,7 @@ void notify_after_late_handover(uint64_t seed) {
     Bytes rest = header;
     for (crdt::Reader reader(frame); reader.ok() && !reader.at_end();) {
       const Bytes message(reader.value());
-      if (wan::type_of(message) == services::kEventHandoverType)
+      if (wan::type_of(message) == services::message_type::event_handover)
         handover = header + message;
       else
         rest += message;

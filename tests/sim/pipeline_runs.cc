@@ -5,6 +5,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_transaction.h"
 #include "region/resp/connection/connection.h"
+#include "tests/resp/abilities.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {
@@ -15,7 +16,8 @@ class PipelineStage : public ReplicaStage {
  public:
   PipelineStage(uint64_t seed, bool by_slots) : ReplicaStage(options_with(seed, by_slots)) {
     node_.placement = world.topology().placement;
-    node_.takes_transactions = node_.commits_across_groups = [] { return true; };
+    resp::set_ability(node_, resp::Ability::transactions, true);
+    resp::set_ability(node_, resp::Ability::two_phase_commit, true);
   }
 
   // Another client's transaction delays all writes of the key for 2 seconds.

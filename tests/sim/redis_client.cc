@@ -125,12 +125,14 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
 
 RedisClient::RedisClient(World& world) : port_(std::make_shared<Port>(world)) {
   port_->node.placement = world.topology().placement;
-  port_->node.takes_transactions = port_->node.shares_reads = [] { return true; };
-  port_->node.commits_across_groups = [&world, &machine = port_->machine] {
-    return world.running(machine) && world.engine(machine).allows(region::Feature::commits_across_groups);
-  };
-  port_->node.has_wide_updates = [&world, &machine = port_->machine] {
-    return world.running(machine) && world.engine(machine).allows(region::Feature::wide_updates);
+  port_->node.cluster_has = [&world, &machine = port_->machine](resp::Ability ability) {
+    using resp::Ability;
+    if (ability != Ability::two_phase_commit && ability != Ability::wide_updates)
+      return ability != Ability::bundled_pops;
+    const bool is_wide = ability == Ability::wide_updates;
+    return world.running(machine) &&
+           world.engine(machine).allows(is_wide ? region::Feature::wide_updates
+                                                : region::Feature::commits_across_groups);
   };
   port_->node.wall_us = [&world] { return static_cast<uint64_t>(world.now().ns / 1'000); };
 }

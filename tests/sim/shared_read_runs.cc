@@ -5,6 +5,7 @@
 
 #include "region/resp/connection/connection.h"
 #include "tests/region/frames.h"
+#include "tests/resp/abilities.h"
 #include "tests/sim/redis_client.h"
 #include "tests/sim/replica_stage.h"
 
@@ -16,7 +17,8 @@ class SteppedReader {
  public:
   SteppedReader(Stage& stage, uint32_t machine) : stage_(stage), machine_(machine) {
     node_.placement = stage.world.topology().placement;
-    node_.takes_transactions = node_.shares_reads = [] { return true; };
+    resp::set_ability(node_, resp::Ability::transactions, true);
+    resp::set_ability(node_, resp::Ability::shared_reads, true);
     node_.n = 3;
     node_.r = node_.w = 2;
   }

@@ -97,25 +97,11 @@ void keep_events_during_faults(uint64_t seed) {
     expect(world.trail(0).events().entries().contains(id), "an event that survived the faults is lost");
 }
 
-// The engine's table leaves all unlisted types to the streams, so the compiler cannot see a clash with those.
-void give_each_message_type_one_owner(uint64_t seed) {
-#define X(number, name, Message) number,
-  const std::set<int> of_streams{ATOLL_WAN_MESSAGES(X)};
-#undef X
-  for (const int type : of_streams)
-    expect(type >= region::kWanTypesFrom && (type < services::kPublishedType || type > services::kUsersType),
-           "the message type " + std::to_string(type) + " has two owners");
-  region::Request far_write{.op = region::Op::set, .key = Bytes("key")};
-  far_write.regions = 2;
-  TrailStage(seed, 2, 1).call(0, std::move(far_write));
-}
-
 }  // namespace
 
 std::optional<std::string> run_trail(std::string_view name, uint64_t seed) {
   constexpr std::array<void (*)(uint64_t), kTrailRuns.size()> kRuns{
-      flood_trail_during_cut, pass_events_around_link, record_failover_once, keep_events_during_faults,
-      give_each_message_type_one_owner};
+      flood_trail_during_cut, pass_events_around_link, record_failover_once, keep_events_during_faults};
   for (size_t i = 0; i < kRuns.size(); ++i)
     if (name == kTrailRuns[i]) return what_fails([&] { kRuns[i](seed); });
   return "there is no run named " + std::string(name);

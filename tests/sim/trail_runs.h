@@ -10,7 +10,7 @@
 namespace atolldb::sim {
 
 inline constexpr std::array kTrailRuns{"events: flood", "events: broken link", "events: failover",
-                                       "events: faults", "events: message types"};
+                                       "events: faults"};
 // Returns what went wrong, or nothing.
 std::optional<std::string> run_trail(std::string_view name, uint64_t seed);
 

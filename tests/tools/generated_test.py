@@ -17,7 +17,7 @@ from sources import Sources, Unreadable  # noqa: E402
 CHANGES = [
     ("region/core/formats/message.h", "io(partition, promised);", "io(promised); io.behind(true, partition);",
      "internals/formats/peer.md", "| 3 Fenced | `promised` epoch; `partition` | a hint"),
-    ("wan/core/message.h", "X(32, open, Open)", "X(32, open, Open) X(99, again, Open)",
+    ("topology/peer_messages.def", "(32, open, Open,", "(99, open, Open,",
      "internals/formats/peer.md", "| 99 Open | `partition`; `reads_changes` bool | Asks which updates"),
     ("region/node/races/grant_log.h", "io(dot, seen, subjects);", "io(seen, dot);",
      "internals/formats/peer.md", "| 107 Grants | `partition`, `notices` list of [`seen` dots, `dot`] |"),

@@ -6,8 +6,10 @@ from pathlib import Path
 
 from sources import Sources, Struct, Unreadable, enclosed, split
 
-MESSAGE_LISTS = {"Inside a region": "region/core/formats/message.h", "Between regions": "wan/core/message.h"}
-SERVICE_TYPES = "region/services/peer_port.h"
+MESSAGE_TABLE = "topology/peer_messages.def"
+MESSAGE_ROW = re.compile(r"^ATOLL_(\w+)_MESSAGE\((\d+), (\w+), (\w+),", re.M)
+MESSAGE_SECTIONS = {"CORE": "Inside a region", "WAN": "Between regions", "SERVICE": "Services"}
+MESSAGE_HEADERS = {"CORE": "region/core/formats/message.h", "WAN": "wan/core/message.h"}
 # These types have the names that the table at the top of peer.md explains.
 WIRE_TYPES = {"Bytes": "bin", "BytesView": "bin", "string": "bin", "bool": "bool", "PartitionId": "partition",
               "NodeNumber": "node", "RegionId": "region", "Epoch": "epoch", "Hlc": "stamp", "DotSet": "dots",
@@ -85,26 +87,26 @@ def comment_on(sources: Sources, struct: Struct) -> str:
     return " ".join("".join(found[0]).replace("//", "").split()) if found else ""
 
 
-def messages(sources: Sources) -> Iterator[tuple[str, str, str, Struct]]:
-    """Yields the section, the number, the name and the struct of each message.
+def struct_of_service(sources: Sources, name: str, struct_name: str) -> Struct:
+    """A service declares its struct in a file that uses the message's number, or in that file's header."""
+    for path, code in sources.code.items():
+        if re.search(rf"\bmessage_type::{name}\b", code) and (struct := sources.struct(struct_name, path)):
+            if Path(struct.path).stem == Path(path).stem:
+                return struct
+    raise Unreadable(f"found no struct {struct_name} beside a use of message_type::{name}")
 
-    The constant kNameType numbers a service's message, whose struct is Name or NameMessage. That struct is declared in
-    a file that uses the constant, or in that file's header."""
-    for title, path in MESSAGE_LISTS.items():
-        for number, name in re.findall(r"X\((\d+), \w+, (\w+)\)", sources.code[path]):
-            yield title, number, name, struct_of(sources, name, path)
-    for constant, name, number in re.findall(r"\b(k(\w+)Type) = (\d+)", sources.code[SERVICE_TYPES]):
-        found = [struct for path, code in sources.code.items() if constant in code and path != SERVICE_TYPES
-                 for spelling in (name + "Message", name) if (struct := sources.struct(spelling, path))
-                 and (struct.path == path or Path(struct.path).stem == Path(path).stem)]
-        if not found:
-            raise Unreadable(f"found no struct {name} or {name}Message beside a use of {constant}")
-        yield "Services", number, name, found[0]
+
+def messages(sources: Sources) -> Iterator[tuple[str, str, str, Struct]]:
+    """Yields the section, the number, the name and the struct of each message."""
+    for layer, number, name, struct_name in MESSAGE_ROW.findall(sources.text(MESSAGE_TABLE)):
+        struct = (struct_of(sources, struct_name, MESSAGE_HEADERS[layer]) if layer in MESSAGE_HEADERS
+                  else struct_of_service(sources, name, struct_name))
+        yield MESSAGE_SECTIONS[layer], number, struct_name.removesuffix("Message"), struct
 
 
 def with_messages(sources: Sources, page: str) -> str:
     """Writes the fields of each message. A row keeps its written meaning, and a new row starts with a comment."""
-    header = fields(sources, struct_of(sources, "FrameHeader", MESSAGE_LISTS["Inside a region"]))
+    header = fields(sources, struct_of(sources, "FrameHeader", MESSAGE_HEADERS["CORE"]))
     page = re.sub(r"(?m)^(The header's fields are: ).*", lambda line: line[1] + header + ".", page)
     for title, number, name, struct in messages(sources):
         cell = table_row(fields(sources, struct))

@@ -1,7 +1,7 @@
 #pragma once
 // Defines the messages between a partition's coordinators in two regions (docs/internals/formats/peer.md).
-// Their type numbers begin at 32, because they share frames with the messages of region/core, which passes
-// them on unread. A BytesView in a decoded message points into the received frame.
+// They share frames with the messages of region/core, and topology/peer_messages.def lists both kinds. A
+// BytesView in a decoded message points into the received frame.
 
 #include <functional>
 #include <utility>
@@ -15,33 +15,9 @@
 
 namespace atolldb::wan {
 
-// Lists all messages with their type numbers. The numbers are part of the wire format and are never reused.
-// The number 45 belongs to region::kCopiesMark.
-#define ATOLL_WAN_MESSAGES(X)          \
-  X(32, open, Open)                    \
-  X(33, batch, Batch)                  \
-  X(34, ack, Ack)                      \
-  X(35, marker, Marker)                \
-  X(36, exchange, Exchange)            \
-  X(37, ask_marker, AskMarker)         \
-  X(38, session_marker, SessionMarker) \
-  X(39, same_markers, SameMarkers)     \
-  X(40, inventory, Inventory)          \
-  X(42, unheard, Unheard)              \
-  X(43, via, Via)                      \
-  X(44, probe, Probe)                  \
-  X(50, holds, Holds)                  \
-  X(51, shipped, Shipped)              \
-  X(52, parcel, Parcel)                \
-  X(53, receipt, Receipt)              \
-  X(113, unsent, Unsent)               \
-  X(120, await, Await)                 \
-  X(121, reached, Reached)
-
 enum class MessageType : uint8_t {
-#define X(number, name, Message) name = (number),
-  ATOLL_WAN_MESSAGES(X)
-#undef X
+#define ATOLL_WAN_MESSAGE(number, name, Message, ...) name = (number),
+#include "topology/peer_messages.def"
 };
 
 struct Open {  // Asks which updates of the sender's region the receiver has. An Ack answers.
@@ -234,10 +210,9 @@ struct Probe {
 };
 
 // Appends the encoded message to `out`. Its version vectors, if it has any, are written in the form `dots`.
-#define X(number, name, Message) \
+#define ATOLL_WAN_MESSAGE(number, name, Message, ...) \
   void encode(const Message& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
-ATOLL_WAN_MESSAGES(X)
-#undef X
+#include "topology/peer_messages.def"
 // Encodes the parcel with these batches, in their memory. Requires: `parcel.batches` is empty.
 Bytes encode_around(const Parcel& parcel, Bytes&& batches);
 // Visits each batch of a parcel, together with its encoding. Returns false if it meets anything else.
@@ -249,10 +224,9 @@ uint64_t type_of(BytesView message);
 class MessageHandler {
  public:
   virtual ~MessageHandler() = default;
-#define X(number, name, Message) \
+#define ATOLL_WAN_MESSAGE(number, name, Message, ...) \
   virtual void on(const Message&) {}
-  ATOLL_WAN_MESSAGES(X)
-#undef X
+#include "topology/peer_messages.def"
 };
 
 // Dispatches one message, and skips unknown types. Fails with Errc::corrupt if the message is broken.

@@ -14,10 +14,9 @@ Status deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
 }
 }  // namespace
 
-#define X(number, name, Message) \
+#define ATOLL_WAN_MESSAGE(number, name, Message, ...) \
   void encode(const Message& m, Bytes& out, crdt::DotForm dots) { crdt::encode_typed(number, m, out, dots); }
-ATOLL_WAN_MESSAGES(X)
-#undef X
+#include "topology/peer_messages.def"
 
 Bytes encode_around(const Parcel& parcel, Bytes&& batches) {
   constexpr size_t kEmptyBinBytes = 2;
@@ -59,11 +58,10 @@ Status dispatch(BytesView message, MessageHandler& handler) {
   if (!reader.ok()) return reader.error("message of another region");
   if (number == number_of(MessageType::unheard)) return ok();  // The engine handles this message.
   switch (static_cast<MessageType>(number)) {
-#define X(number, name, Message) \
-  case MessageType::name:        \
+#define ATOLL_WAN_MESSAGE(number, name, Message, ...) \
+  case MessageType::name:                             \
     return deliver<Message>(reader, elements, handler);
-    ATOLL_WAN_MESSAGES(X)
-#undef X
+#include "topology/peer_messages.def"
   }
   return ok();
 }

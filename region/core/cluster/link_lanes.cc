@@ -6,7 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/request/request_codec.h"
-#include "region/services/peer_port.h"
+#include "topology/peer_messages.h"
 
 namespace atolldb::region {
 
@@ -23,73 +23,31 @@ bool have_same_meaning(const FrameHeader& a, const FrameHeader& b) {
   return standing_in(a) == standing_in(b) && a.leaving == b.leaving && a.revision == b.revision;
 }
 
-// Elections and repairs describe a partition's updates, so they must not overtake those updates.
-LinkLane lane_of_other_type(uint64_t type) {
-  switch (type) {
-    case services::kNudgeType:
-      return LinkLane::small_replies;
-    case services::kPublishedType:
-    case services::kInterestsType:
-    case services::kReceiptType:
-    case services::kEventFlagsType:
-    case services::kAskEventsType:
-    case services::kEventsType:
-    case services::kUsersType:
-      return LinkLane::services;
-    default:
-      return LinkLane::updates;
-  }
-}
-
 // Returns nothing for a *fence*, which keeps its place among both the requests and the updates.
 std::optional<LinkLane> lane_of_type(BytesView message, bool is_small) {
+  using topology::MessageLane;
   crdt::Reader reader(message);
   reader.array();
   const uint64_t type = reader.uint(UINT8_MAX);
-  switch (static_cast<MessageType>(type)) {
-    case MessageType::ack:
-    case MessageType::stream_ack:
-    case MessageType::confirm:
-    case MessageType::stands:
-    case MessageType::raised:
-    case MessageType::raised_all:
-    case MessageType::hint_kept:
-    case MessageType::witnessed:  // No vote may overtake the news of a rollback.
+  switch (topology::rules_of_message(type).lane) {
+    case MessageLane::votes:
       return canary("vote_waits_in_line") ? LinkLane::large_replies : LinkLane::votes;
-    case MessageType::forward_reply:
-    case MessageType::keys_read:
-      return is_small && !canary("small_reply_waits") ? LinkLane::small_replies : LinkLane::large_replies;
-    case MessageType::read_points:
-    case MessageType::waited:
-    case MessageType::hearing:
-    case MessageType::ask_clock:
-    case MessageType::clock_answer:
+    case MessageLane::small_replies:
       return LinkLane::small_replies;
-    case MessageType::forward:
+    case MessageLane::replies:
+      return is_small && !canary("small_reply_waits") ? LinkLane::small_replies : LinkLane::large_replies;
+    case MessageLane::requests:
       return is_small && canary("small_request_overtakes") ? LinkLane::small_replies : LinkLane::requests;
-    case MessageType::read_keys:
-    case MessageType::ask_points:
-    case MessageType::pull:
-    case MessageType::item_wait:
-    case MessageType::ask_scripts:
-    case MessageType::scripts:
-      return LinkLane::requests;
-    case MessageType::relay:
-    case MessageType::ask_report:
-    case MessageType::ask_slow_log:
-    case MessageType::report:
-    case MessageType::ask_hot_keys:
-    case MessageType::hot_answer:
+    case MessageLane::updates:
+      return canary("any_message_is_fence") ? std::nullopt : std::optional(LinkLane::updates);
+    case MessageLane::services:
       return LinkLane::services;
-    case MessageType::chunk:
-    case MessageType::pull_gone:
+    case MessageLane::syncs:
       return LinkLane::syncs;
-    case MessageType::handover:
-    case MessageType::revised:
-      return std::nullopt;
-    default:
-      return canary("any_message_is_fence") ? std::nullopt : std::optional(lane_of_other_type(type));
+    case MessageLane::fence:
+      break;
   }
+  return std::nullopt;
 }
 }  // namespace
 

@@ -116,8 +116,7 @@ WeakAnswers::Answer WeakAnswers::take(AllHinted::iterator at) {
 
 void WeakAnswers::on_hint_kept(NodeNumber from, const HintKept& m) {
   const auto at = hinted_.find({m.partition, m.dot});
-  if (at == hinted_.end() || node_.region_of(from) != node_.region || is_among(at->second.keeping, from))
-    return;
+  if (at == hinted_.end() || is_among(at->second.keeping, from)) return;
   Hinted& hinted = at->second;
   if (!m.kept) {
     full_until_[from] = node_.now.monotonic + kFullStandInRest;

@@ -11,7 +11,7 @@
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/reads.h"
-#include "region/core/scheduler/move_steps.h"
+#include "region/core/scheduler/older/move_steps.h"
 #include "region/core/scheduler/watch_tokens.h"
 #include "region/request/dispatch.h"
 

@@ -3,7 +3,7 @@
 // header applies to all its messages: it names the sending process, its synced log position, and whether it
 // is a voting member. Promise, Ack, StreamAck, Stands, Raised and RaisedAll are votes, which are sent only
 // after what they report is synced. Rule numbers refer to docs/internals/replication.md. The encoding is in
-// formats/peer.md.
+// formats/peer.md, and topology/peer_messages.def lists the messages.
 //
 // Views inside a decoded message borrow from the frame.
 
@@ -39,93 +39,9 @@ inline constexpr uint8_t kPeerProtocolVersion = 1;
 // Once a frame has reached this size, it is sent, and the next message starts a new frame.
 inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
 
-// Lists all messages with their type numbers. The numbers are part of the wire format and are never reused.
-// The numbers from 32 to 127 belong to wan/core.
-#define ATOLL_PEER_MESSAGES(X)        \
-  X(1, append, Append)                \
-  X(2, ack, Ack)                      \
-  X(3, fenced, Fenced)                \
-  X(4, prepare, Prepare)              \
-  X(5, promise, Promise)              \
-  X(6, late, Late)                    \
-  X(7, confirm, Confirm)              \
-  X(8, stands, Stands)                \
-  X(9, progress, Progress)            \
-  X(152, stream_append, StreamAppend) \
-  X(150, stream_ack, StreamAck)       \
-  X(151, stream_commit, StreamCommit) \
-  X(10, hello, Hello)                 \
-  X(11, position, Position)           \
-  X(149, witnessed, Witnessed)        \
-  X(12, need_exchange, NeedExchange)  \
-  X(13, pull, Pull)                   \
-  X(14, chunk, Chunk)                 \
-  X(145, chunk_part, ChunkPart)       \
-  X(146, chunk_ack, ChunkAck)         \
-  X(147, ask_fetch, AskFetch)         \
-  X(148, fetch_state, FetchState)     \
-  X(15, forward, Forward)             \
-  X(16, forward_reply, ForwardReply)  \
-  X(17, refuse, Refuse)               \
-  X(18, pull_gone, PullGone)          \
-  X(153, sync_needs, SyncNeeds)       \
-  X(19, relay, Relay)                 \
-  X(162, hint, Hint)                  \
-  X(163, hint_kept, HintKept)         \
-  X(164, handoff, Handoff)            \
-  X(165, handed_off, HandedOff)       \
-  X(20, handover, Handover)           \
-  X(21, send_again, SendAgain)        \
-  X(22, progress_lost, ProgressLost)  \
-  X(23, raise, Raise)                 \
-  X(24, raised, Raised)               \
-  X(176, raise_all, RaiseAll)         \
-  X(177, raised_all, RaisedAll)       \
-  X(178, covered, Covered)            \
-  X(179, token_issued, TokenIssued)   \
-  X(25, offer, Offer)                 \
-  X(143, ask_sync, AskSync)           \
-  X(144, sync_state, SyncState)       \
-  X(26, ask_leaf, AskLeaf)            \
-  X(27, leaf, Leaf)                   \
-  X(28, configuration, Configuration) \
-  X(29, hearing, Hearing)             \
-  X(30, ask_horizon, AskHorizon)      \
-  X(31, horizon, Horizon)             \
-  X(192, ask_expired, AskExpired)     \
-  X(193, expired_keys, ExpiredKeys)   \
-  X(128, revised, Revised)            \
-  X(129, compare, Compare)            \
-  X(190, ask_fold, AskFold)           \
-  X(191, fold_answer, FoldAnswer)     \
-  X(173, ask_report, AskReport)       \
-  X(174, report, Report)              \
-  X(240, waited, Waited)              \
-  X(241, ask_slow_log, AskSlowLog)    \
-  X(185, item_wait, ItemWait)         \
-  X(200, leads, Leads)                \
-  X(210, read_keys, ReadKeys)         \
-  X(211, keys_read, KeysRead)         \
-  X(212, ask_points, AskReadPoints)   \
-  X(213, read_points, ReadPoints)     \
-  X(214, ask_clock, AskClock)         \
-  X(215, clock_answer, ClockAnswer)   \
-  X(130, ask_scripts, AskScripts)     \
-  X(131, scripts, Scripts)            \
-  X(156, ask_survey, AskSurvey)       \
-  X(157, survey, Survey)              \
-  X(158, ask_file_vote, AskFileVote)  \
-  X(159, file_voted, FileVoted)       \
-  X(170, ask_hot_keys, AskHotKeys)    \
-  X(171, hot_answer, HotAnswer)       \
-  X(140, delivered, Delivered)        \
-  X(141, ask_leaf_vote, AskLeafVote)  \
-  X(142, leaf_vote, LeafVote)
-
 enum class MessageType : uint8_t {
-#define X(number, name, Message) name = number,
-  ATOLL_PEER_MESSAGES(X)
-#undef X
+#define ATOLL_CORE_MESSAGE(number, name, Message, ...) name = (number),
+#include "topology/peer_messages.def"
 };
 
 struct FrameHeader {
@@ -605,9 +521,6 @@ struct Configuration {
   }
 };
 
-// Messages of these types belong to wan/core; region/core hands them over unread.
-inline constexpr uint8_t kWanTypesFrom = 32, kWanTypesEnd = 128;
-
 // A message for the partition's coordinator that another region's node sent to the wrong node of this region.
 struct Relay {
   PartitionId partition{};
@@ -619,17 +532,15 @@ struct Relay {
 class MessageHandler {
  public:
   virtual ~MessageHandler() = default;
-#define X(number, name, Message) \
+#define ATOLL_CORE_MESSAGE(number, name, Message, ...) \
   virtual void on(const Message&) {}
-  ATOLL_PEER_MESSAGES(X)
-#undef X
+#include "topology/peer_messages.def"
   virtual void on_wan(BytesView /*encoded message*/) {}
 };
 
 // Appends the encoded message to `out`.
-#define X(number, name, Message) void encode(const Message& message, Bytes& out);
-ATOLL_PEER_MESSAGES(X)
-#undef X
+#define ATOLL_CORE_MESSAGE(number, name, Message, ...) void encode(const Message& message, Bytes& out);
+#include "topology/peer_messages.def"
 
 // Returns the beginning of a frame. The frame's messages follow the header.
 Bytes encode_header(const FrameHeader& header);

@@ -1,5 +1,6 @@
 #include "crdt/encoding/fields.h"
 #include "region/core/formats/message.h"
+#include "topology/peer_messages.h"
 
 namespace atolldb::region {
 
@@ -48,24 +49,22 @@ bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler
   const uint64_t number = reader.uint(255);
   if (!reader.ok() || elements == 0) return false;
   switch (static_cast<MessageType>(number)) {
-#define X(number, name, Message) \
-  case MessageType::name:        \
+#define ATOLL_CORE_MESSAGE(number, name, Message, ...) \
+  case MessageType::name:                              \
     return deliver<Message>(reader, elements, handler);
-    ATOLL_PEER_MESSAGES(X)
-#undef X
+#include "topology/peer_messages.def"
   }
   // Any other type belongs to wan/core, or is from a newer version and is skipped.
   for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();
-  if (reader.ok() && number >= kWanTypesFrom && number < kWanTypesEnd)
+  if (reader.ok() && topology::is_passed_on(number))
     handler.on_wan(whole.substr(0, whole.size() - reader.rest().size()));
   return reader.ok();
 }
 }  // namespace
 
-#define X(number, name, Message) \
+#define ATOLL_CORE_MESSAGE(number, name, Message, ...) \
   void encode(const Message& message, Bytes& out) { encode_typed(number, message, out); }
-ATOLL_PEER_MESSAGES(X)
-#undef X
+#include "topology/peer_messages.def"
 
 void encode(const StreamedUpdate& update, Bytes& out) { crdt::FieldsOut{out}(update); }
 

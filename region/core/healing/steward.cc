@@ -77,7 +77,6 @@ Survey Steward::survey(uint64_t asked) const {
 }
 
 void Steward::on(NodeNumber from, const AskSurvey& m) {
-  if (node_.own.joining || node_.region_of(from) != node_.region) return;
   // Nodes defer to a lower-numbered steward, unless it lacks the current revision and so can achieve nothing.
   if (from < node_.self && node_.peers.up(from) && node_.peers.find(from)->revision >= node_.revision.number)
     lower_asked_ = node_.now.monotonic;
@@ -112,7 +111,7 @@ void Steward::note_revision() {
 // -- What the steward does
 
 void Steward::on(NodeNumber from, const Survey& m) {
-  if (rounds_ == 0 || node_.region_of(from) != node_.region) return;
+  if (rounds_ == 0) return;
   note_revision();
   if (m.revision == number_)
     for (const PartitionId id : m.arrived)

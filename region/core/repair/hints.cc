@@ -18,15 +18,14 @@ constexpr size_t kLeavingUpdatesAtOnce = 4096;
 constexpr uint64_t kCommittedWithinMs = 1'000;  // A partition with a quorum commits a write in this time.
 }  // namespace
 
-bool Hints::is_for_this_node(NodeNumber from, PartitionId partition) const {
-  return !node_.own.joining && node_.region_of(from) == node_.region &&
-         raw(partition) < node_.topology.placement.partitions;
+bool Hints::is_partition(PartitionId partition) const {
+  return raw(partition) < node_.topology.placement.partitions;
 }
 
 // -- Keeping hints
 
 void Hints::on_hint(NodeNumber from, const Hint& m) {
-  if (!is_for_this_node(from, m.partition)) return;
+  if (!is_partition(m.partition)) return;
   const auto delta = crdt::decode_update(m.delta);
   if (!delta || node_.topology.placement.place(delta->key).partition != m.partition) return;
   const Dot dot = delta->dot();
@@ -212,7 +211,7 @@ void Hints::tick() {
 }
 
 void Hints::on_handoff(NodeNumber from, const Handoff& m) {
-  if (!is_for_this_node(from, m.partition)) return;
+  if (!is_partition(m.partition)) return;
   Coordinator* coordinator = coordinators_.wake(m.partition);
   const std::optional<HandedOff> reply =
       coordinator != nullptr ? coordinator->incoming().take_hints(m) : std::nullopt;
@@ -225,7 +224,7 @@ void Hints::on_handoff(NodeNumber from, const Handoff& m) {
 
 void Hints::on_handed_off(NodeNumber from, const HandedOff& m) {
   const auto at = deliveries_.find(m.partition);
-  if (at == deliveries_.end() || !is_for_this_node(from, m.partition)) return;
+  if (at == deliveries_.end()) return;
   store_.drop(m.partition, m.done);
   const auto held = store_.all().find(m.partition);
   if (held == store_.all().end()) return;

@@ -55,7 +55,7 @@ class Hints {
     crdt::DotSet to_send;
   };
 
-  bool is_for_this_node(NodeNumber from, PartitionId partition) const;
+  bool is_partition(PartitionId partition) const;
   void send(NodeNumber to, const Handoff& m);
   void ask(PartitionId partition, Delivery& delivery);
   size_t send_some(PartitionId partition, Delivery& delivery);

@@ -34,8 +34,7 @@ void RollbackWatch::tick() {
 void RollbackWatch::tell_early(const Peer& peer) { tell(peer, Peers::kHeartbeatLocal); }
 
 bool RollbackWatch::hear(const Peer& peer, const Witnessed& message) {
-  if (node_.own.joining || message.receiver != node_.own.random || message.sender != peer.random)
-    return false;
+  if (message.receiver != node_.own.random || message.sender != peer.random) return false;
   Turns& turns = open_turns(peer);
   turns.received = std::max(turns.received, message.turn);
   // The position shows a rollback that is shorter than a turn, but only until new writes have passed it.

@@ -256,7 +256,7 @@ void Scrub::end_search(const LeafName& leaf, Partition& partition) {
 }
 
 void Scrub::on_ask(NodeNumber from, const AskLeaf& m, const Partition& partition) const {
-  if (node_.own.joining || m.leaf >= kTreeLeaves || held_.damaged.contains(m.partition)) return;
+  if (m.leaf >= kTreeLeaves || held_.damaged.contains(m.partition)) return;
   const auto rows = partition.data().leaf_rows(m.leaf, kLeafBytesMax);
   const bool damaged = held_.damaged.erase(m.partition) > 0;
   if (!rows) return;

@@ -27,7 +27,6 @@ void ScriptLookups::begin(const ReplyTo& to, const Request& request) {
 }
 
 void ScriptLookups::on_asked(NodeNumber from, const AskScripts& asked) {
-  if (node_.region_of(from) != node_.region) return;
   if (asked.digests.empty()) node_.host.scripts->forget_all();
   Scripts answer{asked.token, {}};
   size_t bytes = 0;

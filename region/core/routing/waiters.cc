@@ -66,7 +66,6 @@ void Waiters::end(All::iterator at, WaitEnd how, BytesView key) {
 }
 
 void Waiters::on(NodeNumber from, const ItemWait& wait) {
-  if (node_.region_of(from) != node_.region) return;
   if (wait.step != ItemWait::Step::ready) return wake_ups_.on(from, wait);
   const auto at = waiters_.find(wait.connection);
   if (at != waiters_.end() && at->second.wait.since_us == wait.since_us &&

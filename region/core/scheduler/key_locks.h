@@ -22,7 +22,7 @@
 #include "region/core/replica/partition.h"
 #include "region/core/scheduler/gatherings.h"
 #include "region/core/scheduler/key_claims.h"
-#include "region/core/scheduler/member_holds.h"
+#include "region/core/scheduler/older/member_holds.h"
 #include "region/core/state/node_state.h"
 #include "region/request/request_transaction.h"
 

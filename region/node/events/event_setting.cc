@@ -54,12 +54,11 @@ EventSetting::Known& EventSetting::track(const pubsub::Port::Peer& peer) {
 }
 
 Status EventSetting::handle_message(NodeNumber from, BytesView message) {
-  const auto decoded = region::decode_versioned<EventFlagsMessage>(services::kEventFlagsType, message,
-                                                                   "flags of keyspace notifications");
+  const auto decoded = region::decode_versioned<EventFlagsMessage>(
+      services::message_type::event_flags, message, "flags of keyspace notifications");
   if (!decoded) return decoded.error();
   const std::optional<pubsub::Port::Peer> peer = port_.peer(from);
-  if (!peer || !peer->local || !node_.state().compatibility.has_agreed_on(region::Feature::change_feed))
-    return ok();
+  if (!peer || !node_.state().compatibility.has_agreed_on(region::Feature::change_feed)) return ok();
   Known& known = track(*peer);
   known.has = std::max(known.has, Value(decoded->version, decoded->flags));
   known.awaits_answer = known.awaits_answer || decoded->asks;
@@ -78,7 +77,7 @@ EventSetting::Value EventSetting::offer_to_peers() {
     const bool asks = known.has < value() && (known.offered < value() || now() >= known.offer_again);
     if (!std::exchange(known.awaits_answer, false) && !asks) continue;
     const EventFlagsMessage message{value().first, value().second, asks};
-    port_.send(peer.node, region::encode_versioned(services::kEventFlagsType, message));
+    port_.send(peer.node, region::encode_versioned(services::message_type::event_flags, message));
     if (!asks) continue;
     known.offered = value();
     known.offer_again = now() + kFlagsOfferEvery;

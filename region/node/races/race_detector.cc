@@ -86,7 +86,7 @@ void RaceDetector::announce(const region::Partition& partition, GrantLog& log, R
   const GrantsMessage grants{partition.id, log.take_notices(to, held)};
   if (grants.notices.empty()) return;
   Bytes message;
-  crdt::encode_typed(services::kGrantsType, grants, message, state.compatibility.dot_form());
+  crdt::encode_typed(services::message_type::grants, grants, message, state.compatibility.dot_form());
   node_.work().out.send_encoded(*target, message);
 }
 

@@ -133,10 +133,10 @@ std::string set_acl_user(const Conversation& c, const Node& node, region::Access
     user = rules.users.emplace(user);
     user->name = c.words[2];
     user->disabled = true;
-    if (node.has_format_15()) user->commands = kNoCommand;
+    if (node.cluster_has(Ability::format_15)) user->commands = kNoCommand;
     user->channels = region::ChannelRights();
   }
-  auto changed = with_acl_rules(*user, words, node.hash_password, node.has_format_15());
+  auto changed = with_acl_rules(*user, words, node.hash_password, node.cluster_has(Ability::format_15));
   if (!changed) return "ERR Error in ACL SETUSER: " + changed.error().message;
   *user = *std::move(changed);
   return "";

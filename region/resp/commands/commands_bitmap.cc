@@ -138,7 +138,7 @@ void bitpos(Call& call) {
 constexpr size_t kExtentsAtOnce = 4'096;
 
 Request read_at_once(const Node& node, BytesView key) {
-  Request read = request_of(node.has_format_15() ? Op::getrange : Op::get, key);
+  Request read = request_of(node.cluster_has(Ability::format_15) ? Op::getrange : Op::get, key);
   region::arg::InExtents::set(read, read.op == Op::getrange);
   return read;
 }
@@ -218,7 +218,7 @@ Task<> bitop(Conversation& c, const Node& node) {
   if (name == "not" && c.words.size() != 4)
     co_return c.reply.error("ERR BITOP NOT must be called with a single source key.");
   const bool has_draft = c.is_in_group || c.is_buffered;
-  bool reads_pages = node.has_format_15();
+  bool reads_pages = node.cluster_has(Ability::format_15);
   CombinedBitmap result;
   bool has_extents = false;
   size_t kept = 0;

@@ -213,19 +213,20 @@ Task<> copy_key(Conversation& c, const Copying how, const bool stored_times) {
 }
 
 Task<> copy_with_options(Conversation& c, const Node& node) {
-  return copy_key(c, options_of_copy(c), node.has_format_15());
+  return copy_key(c, options_of_copy(c), node.cluster_has(Ability::format_15));
 }
 
 Task<> move_to_database(Conversation& c, const Node& node) {
   Copying how{.name_at = 1, .renames = true};
   if (const char* fault = read_database(c.words[2], how)) how.fault = fault;
   if (!how.fault) how.fault = fault_of_destination(c, how);
-  return copy_key(c, how, node.has_format_15());
+  return copy_key(c, how, node.cluster_has(Ability::format_15));
 }
 
 template <bool kReplaces>
 Task<> rename_key(Conversation& c, const Node& node) {
-  return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces}, node.has_format_15());
+  return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces},
+                  node.cluster_has(Ability::format_15));
 }
 
 constexpr uint64_t kIsolatedWrite = kWrite | kIsolated;

@@ -19,7 +19,7 @@ constexpr int kScriptMovesMax = 4;
 
 std::optional<Failure> too_long(BytesView text, const Node* node) {
   if (text.size() <= region::kShortScriptBytesMax) return std::nullopt;
-  const bool is_upgraded = node == nullptr || node->has_format_15();
+  const bool is_upgraded = node == nullptr || node->cluster_has(Ability::format_15);
   const size_t limit = is_upgraded ? region::kScriptBytesMax : region::kShortScriptBytesMax;
   if (text.size() <= limit) return std::nullopt;
   return Failure(ErrorCode::too_large, "found a script of " + std::to_string(text.size()) +
@@ -209,7 +209,7 @@ std::optional<Failure> script_fault(const Command& command, const std::vector<By
             " keys, expected one or none, since each key may have another coordinator: keep what belongs "
             "together in the fields of one hash, run a script for each key, or move to a cluster with "
             "placement by slots");
-  if (*keys > 1 && !node->has_format_15() &&
+  if (*keys > 1 && !node->cluster_has(Ability::format_15) &&
       names_several_groups(node->placement, Words<BytesView>(words), static_cast<size_t>(*keys), database))
     return cross_slot("the keys of the script are not in one group");
   if (!command.has(kByDigest))

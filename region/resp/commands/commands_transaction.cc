@@ -85,7 +85,7 @@ std::optional<Failure> add_watches(Conversation& c, const Node& node, std::vecto
 }
 
 Task<> watch(Conversation& c, const Node& node) {
-  if (c.watched == nullptr || !node.takes_transactions()) {
+  if (c.watched == nullptr || !node.cluster_has(Ability::transactions)) {
     c.reply.error(c.watched == nullptr ? "ERR WATCH inside MULTI is not allowed"
                                        : Failure(ErrorCode::not_offered, kNoWatchYet));
     co_return;

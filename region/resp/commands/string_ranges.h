@@ -15,7 +15,7 @@ struct StringRange {
   bool is_whole = false;
 
   region::Request request(const Node& node, BytesView key) {
-    is_whole = !node.has_format_15();
+    is_whole = !node.cluster_has(Ability::format_15);
     if (is_whole) return {.op = region::Op::get, .key = Key(key)};
     return {
         .op = region::Op::getrange, .key = Key(key), .args = {std::to_string(first), std::to_string(last)}};

@@ -28,7 +28,7 @@ class Bundle {
  public:
   static constexpr size_t kRequestsMax = 512;
 
-  // See Node::bundles_pops.
+  // See Ability::bundled_pops.
   Bundle(const region::Access& access, bool takes_pops) : access_(access), takes_pops_(takes_pops) {}
 
   // Returns false if the request has to travel without the earlier ones. It outlives the bundle.

@@ -32,9 +32,9 @@ Task<> run_in_pipeline(Conversation& c, std::unique_ptr<Execution> execution) {
 
 std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Node& node) {
   const std::vector<QueuedCommand>& commands = session.queued->commands();
-  if (!node.placement.by_slots || !node.takes_transactions() || writes_weakly(session.w, node) ||
-      session.subscriber || !session.watched.tokens.empty() || commands.size() > kPipelinedCommandsMax ||
-      session.queued->bytes() > kPipelinedBytesMax)
+  if (!node.placement.by_slots || !node.cluster_has(Ability::transactions) ||
+      writes_weakly(session.w, node) || session.subscriber || !session.watched.tokens.empty() ||
+      commands.size() > kPipelinedCommandsMax || session.queued->bytes() > kPipelinedBytesMax)
     return std::nullopt;
   std::optional<KeyView> group;
   for (const QueuedCommand& queued : commands) {

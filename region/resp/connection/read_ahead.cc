@@ -19,7 +19,7 @@ bool ReadAhead::suits(const Session& session) const {
   if (session.tracking && (session.tracking->covers_next(session) || session.tracking->excepts_next()))
     return false;
   if (session.queued || session.subscriber || session.continued || session.r > 1 ||
-      !session.watched.tokens.empty() || !node_.shares_reads())
+      !session.watched.tokens.empty() || !node_.cluster_has(Ability::shared_reads))
     return false;
   if (node_.access->is_open()) return true;
   const auto& allowance = node_.access->allowance_of(session.who);

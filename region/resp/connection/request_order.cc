@@ -50,6 +50,8 @@ EntryKind kind_after(const EntryGates::Record& previous, const EntryGates::Recor
   return limits_key && previous.key == record.key ? previous.kind : EntryKind::none;
 }
 
+bool pauses_groups() { return !canary("write_passes_open_read"); }
+
 }  // namespace
 
 RequestOrder::Ticket RequestOrder::ticket_of(uint32_t number) const {
@@ -121,14 +123,14 @@ uint64_t RequestOrder::admit_open_read(std::vector<Asked>& asked) {
 }
 
 void RequestOrder::pause(uint64_t group) {
-  if (canary("write_passes_open_read")) return;
+  if (!pauses_groups()) return;
   Lane& lane = lanes_.at(group);
   lane.key = kAnyKeys;
   ++lane.in_flight;
 }
 
 void RequestOrder::resume(uint64_t group) {
-  if (!canary("write_passes_open_read") && --lanes_.at(group).in_flight == 0) due_.push_back(group);
+  if (pauses_groups() && --lanes_.at(group).in_flight == 0) due_.push_back(group);
 }
 
 void RequestOrder::hold_if_needed(Record& record, std::vector<Asked>& asked, bool is_last) {
@@ -213,7 +215,7 @@ void RequestOrder::release_lane(Lane& lane, std::vector<Asked>& asked) {
 bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   const uint64_t first_key = record_of(lane.held.front()).key;
   if (lane.held.size() == 1 || first_key == kUnordered || !node_.placement.by_slots) return false;
-  Bundle bundle(*node_.access, node_.bundles_pops());
+  Bundle bundle(*node_.access, node_.cluster_has(Ability::bundled_pops));
   bool is_needed = first_key == kAnyKeys, has_unrecorded = false, saves_wait = false, has_open = false,
        has_write = false;
   auto end = lane.held.begin();
@@ -232,7 +234,7 @@ bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   // Leading reads leave by themselves, because a bundle's receipt would put their replies into every log.
   is_needed |= saves_wait && !lane.is_bulk && record_of(lane.held.front()).writes;
   if (!is_needed || bundle.size() < 2) return false;
-  asked.push_back(bundle.encode(node_.has_format_15()));
+  asked.push_back(bundle.encode(node_.cluster_has(Ability::format_15)));
   lane.bundled.splice(lane.bundled.end(), lane.held, lane.held.begin(), end);
   lane.key = kAnyKeys;
   lane.in_flight = 1;

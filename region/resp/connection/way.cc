@@ -66,7 +66,8 @@ bool prefers_availability(const Command& command, const std::vector<BytesView>& 
 bool may_be_open_read(const Command& command, const std::vector<BytesView>& words, const Session& session,
                       const Node& node) {
   return !command.has(Command::kWrite | Command::kBlocks) && restarts_as_transaction(command, words) &&
-         !reads_weakly(session.r, node) && !writes_weakly(session.w, node) && node.takes_transactions();
+         !reads_weakly(session.r, node) && !writes_weakly(session.w, node) &&
+         node.cluster_has(Ability::transactions);
 }
 
 }  // namespace
@@ -89,8 +90,8 @@ Way way_of(const Command& command, const std::vector<BytesView>& words, const Se
       is_large_zadd(command, words) || stores_into_source(command, words) ||
       repeats_its_key(command, words) || moves_or_stores_across_groups(command, words, session, node))
     return Way::lone;
-  if (repeats_one_of_its_groups(command, words, session.database, node.placement) && node.has_format_15() &&
-      !prefers_availability(command, words, session, node))
+  if (repeats_one_of_its_groups(command, words, session.database, node.placement) &&
+      node.cluster_has(Ability::format_15) && !prefers_availability(command, words, session, node))
     return Way::each_group;
   return is_pipelined && may_be_open_read(command, words, session, node) ? Way::open_read : Way::direct;
 }
@@ -99,8 +100,8 @@ Way way_of(const Command& command, const std::vector<BytesView>& words, const Se
 // client.
 bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
                     const Node& node) {
-  if (!node.stretched || command.routine == nullptr || session.tracking || !node.bundles_pops() ||
-      command.has(Command::kScript) || is_atolls_own(command))
+  if (!node.stretched || command.routine == nullptr || session.tracking ||
+      !node.cluster_has(Ability::bundled_pops) || command.has(Command::kScript) || is_atolls_own(command))
     return false;
   // The ranges of these two types and XTRIM count as one step, but ask again if they are long.
   const bool may_page =
@@ -122,7 +123,7 @@ bool restarts_as_transaction(const Command& command, const std::vector<BytesView
 
 bool can_be_lone(const Command& command, const std::vector<BytesView>& words, const Session& session,
                  const Node& node) {
-  return node.takes_transactions() && !prefers_availability(command, words, session, node) &&
+  return node.cluster_has(Ability::transactions) && !prefers_availability(command, words, session, node) &&
          Transaction::bytes_of(words) <= Transaction::kBytesMax;
 }
 

@@ -43,7 +43,8 @@ Failure needs_upgrade(const Command& command) {
 
 std::optional<Failure> fault_of_isolated(const Command& command, std::span<const BytesView> words,
                                          uint8_t database, const Node* node) {
-  if (node != nullptr && !node->placement.by_slots && !node->copies_keys()) return needs_upgrade(command);
+  if (node != nullptr && !node->placement.by_slots && !node->cluster_has(Ability::copies))
+    return needs_upgrade(command);
   for (const KeyView key : keys_in(database, command, words))
     if (auto fault = fault_of_key(key, node)) return fault;
   return std::nullopt;
@@ -156,12 +157,12 @@ Failure across_groups(BytesView what, const Placement& placement) {
 std::optional<Failure> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                  uint8_t database, const Node* node) {
   if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
-  if (!command.has(Command::kIsolated | Command::kFormat15) && !may_name_several_keys(command))
+  if (!command.has(Command::kIsolated) && !command.since && !may_name_several_keys(command))
     return std::nullopt;
-  if (command.has(Command::kFormat15) && node != nullptr && !node->has_format_15())
-    return needs_upgrade(command);
+  if (command.since && node != nullptr && !node->cluster_has(*command.since)) return needs_upgrade(command);
   if (command.has(Command::kIsolated)) return fault_of_isolated(command, words, database, node);
-  if (command.has(Command::kOneGroup, words) && node != nullptr && !node->commits_across_groups()) {
+  if (command.has(Command::kOneGroup, words) && node != nullptr &&
+      !node->cluster_has(Ability::two_phase_commit)) {
     const std::vector<BytesView> keys = keys_of(command, words);
     for (size_t i = 1; i < keys.size(); ++i)
       if (!node->placement.are_in_one_group({keys[0], database}, {keys[i], database}))

@@ -127,7 +127,6 @@ struct Command {
     kOnConnection = 1ULL << 57,  // concerns other state, for which the other ports have no substitute
     kShowsSlots = 1ULL << 58,    // gives the client a slot map
     kConfigures = 1ULL << 59,    // stores a setting or a script in the node
-    kFormat15 = 1ULL << 60,      // requires that all nodes run version 0.6 or later
     kTracks = 1ULL << 63,        // turns client-side caching on or off
 
     kNoFlags = 0,
@@ -147,6 +146,7 @@ struct Command {
   // Returns the further flags that these arguments give the command. The arguments fit the arity.
   uint64_t (*flags_with)(std::span<const BytesView> words) = nullptr;
   Control control = Control::none;
+  std::optional<Ability> since = {};  // The command is refused until the cluster has this ability.
 
   // all_commands() derives the remaining fields.
   uint16_t number = 0;  // the command's index in all_commands()
@@ -165,6 +165,11 @@ struct Command {
 
 constexpr Command controlling(Control control, Command command) {
   command.control = control;
+  return command;
+}
+
+constexpr Command since(Ability ability, Command command) {
+  command.since = ability;
   return command;
 }
 

@@ -60,7 +60,8 @@ void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
                              !command.has(Command::kPops | Command::kBlocks | Command::kOnConsumers) &&
                              (command.is_in("sorted-set") || command.is_in("stream"));
   const bool deletes_keys = command.has(Command::kEachKey) && command.has(Command::kClears);
-  c.may_split = (removes_items || deletes_keys || stores_from_sources(command)) && node.has_format_15();
+  c.may_split =
+      (removes_items || deletes_keys || stores_from_sources(command)) && node.cluster_has(Ability::format_15);
   c.run(run_at_coordinator(c, node));
 }
 

@@ -77,7 +77,7 @@ std::optional<Failure> why_forbidden(const Node& node, region::Who who, const Co
   if (user == nullptr && !access.knows(who)) return Failure(ErrorCode::no_auth, kNotSignedIn);
   if (user != nullptr && !user->commands.empty()) {
     if (auto denial = why_denied(*user, action_of(command, words))) return denial;
-    if (command.has(Command::kScript) && !node.has_format_15())
+    if (command.has(Command::kScript) && !node.cluster_has(Ability::format_15))
       return Failure(ErrorCode::no_permission,
                      "a user with rules on commands can run scripts once every node runs version 0.6, "
                      "because older nodes would ignore the rules");

@@ -40,7 +40,7 @@ struct ScriptCall {
   std::optional<BytesView> deciding_key() const;
   // Returns whether the script can run in another group than that of its deciding key.
   bool may_leave_group(const Node& node) const {
-    return placement.by_slots && !placement.is_whole(database) && node.has_format_15();
+    return placement.by_slots && !placement.is_whole(database) && node.cluster_has(Ability::format_15);
   }
   // Returns whether the key is in the group of the deciding key.
   bool declares_group_of(KeyView key) const;

@@ -25,6 +25,7 @@
 #include "region/resp/dispatch/transaction.h"
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/dispatch/written.h"
+#include "region/resp/older/abilities.h"
 #include "region/resp/protocol/room.h"
 #include "region/services/pubsub/script_messages.h"
 #include "region/services/slow/ticket.h"
@@ -136,27 +137,12 @@ struct Node {
   // Commands queued after MULTI have a separate budget, so clients that never send EXEC block nobody else.
   std::shared_ptr<Room> queued = std::make_shared<Room>(128u << 20);
   std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
-  // Whether all nodes run a key's commands as one update, and keep watches.
-  std::function<bool()> takes_transactions = [] { return false; };
-  // Returns false if some coordinator of the region may be too old for commands that combine keys.
-  std::function<bool()> keeps_drafts_open = [] { return true; };
-  // Returns whether all nodes can prepare updates, so that a transaction on several groups is atomic.
-  std::function<bool()> commits_across_groups = [] { return false; };
-  // Returns whether all nodes know arg::IsWide and SettleAction::renew.
-  std::function<bool()> has_wide_updates = [] { return false; };
+  std::function<bool(Ability)> cluster_has = is_assumed;
   // If this is set, the owner of the connections has to resume those that it names (shared_commits.h).
   std::shared_ptr<SharedCommits> shared_commits;
-  // Returns false while some node may be too old for RENAME, COPY and SORT.
-  std::function<bool()> copies_keys = [] { return true; };
-  // Returns whether all nodes know arg::StoredTimes, arg::SourceIndex and the commands of version 0.6.
-  std::function<bool()> has_format_15 = [] { return true; };
-  // Returns whether a pop may follow a push in one bundle, because the coordinator protects blocked clients.
-  std::function<bool()> bundles_pops = [] { return false; };
   // Returns the size limit of a cache, and 0 for any other database.
   std::function<uint64_t(uint8_t database)> cache_bytes_max = [](uint8_t) { return uint64_t{0}; };
   std::function<const char*(uint8_t database)> eviction_policy = [](uint8_t) { return "noeviction"; };
-  // Returns whether several keys can be read with one request.
-  std::function<bool()> shares_reads = [] { return false; };
   // Returns an error while the cluster uses a format without long keys.
   std::function<std::optional<Error>(size_t bytes)> refusal_of_long_key = [](size_t) { return std::nullopt; };
   std::function<std::optional<Error>(uint32_t regions, bool pops)> refusal_of_regions = [](uint32_t, bool) {

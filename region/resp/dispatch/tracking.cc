@@ -63,7 +63,7 @@ void Tracking::begin(const Command* command, const Reads& reads, const Session& 
   for (const KeyView key : reads.keys)
     tracker->track(cache, node.placement.partition_of_key(key), key, commands_);
   // A coordinator of version 0.5 or older does not report the keys that a script reads without naming them.
-  if (reads.has_script && !node.has_format_15()) note_untracked_read(std::nullopt);
+  if (reads.has_script && !node.cluster_has(Ability::format_15)) note_untracked_read(std::nullopt);
   is_executing_ = command != nullptr && command->control == Control::exec;
   if (!session.queued &&
       (command == nullptr || !command->has(Command::kOnConnection) || command->subcommands.empty()))

@@ -6,8 +6,8 @@
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/older/commit_in_turn.h"
 #include "region/resp/protocol/script_digest.h"
-#include "region/resp/transactions/commit_in_turn.h"
 #include "region/resp/transactions/left_out.h"
 
 namespace atolldb::resp {
@@ -35,7 +35,7 @@ bool may_change_something(const Command& command) {
 }
 
 bool needs_several_updates(const region::Response& response) {
-  return response.code == Errc::refused && response.message == region::kNeedsSeveralUpdates;
+  return response.cause == cause::kSeveralUpdates;
 }
 
 Failure failure_of_commit(const region::Response& response) {
@@ -54,7 +54,7 @@ bool may_pass_next_time(const LockedGroups& locked) {
 
 Execution::Execution(Session& session, const Node& node)
     : Execution(std::move(session.queued), std::exchange(session.watched, {}), false,
-                node.takes_transactions(), {session}, node) {
+                node.cluster_has(Ability::transactions), {session}, node) {
   session_ = &session;
 }
 
@@ -87,7 +87,7 @@ void Execution::plan_steps() {
   for (; planned && !planned->empty(); planned->pop_front()) {
     Step& step = planned->front();
     if ((step.kind == Step::Kind::groups || step.kind == Step::Kind::trial) && !plan_.placement().by_slots &&
-        !node_.keeps_drafts_open()) {
+        !node_.cluster_has(Ability::open_drafts)) {
       if (!step.combining.empty() || step.checks_watches) stop({ErrorCode::not_offered, kOlderCoordinator});
       if (step.kind == Step::Kind::groups)
         std::ranges::move(steps_in_turn(plan_, step), std::back_inserter(steps_));

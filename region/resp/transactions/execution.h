@@ -74,7 +74,9 @@ class Execution {
   const Failure& error() const { return stopped_by_; }
   bool is_stopped() const { return stopped_by_.code != ErrorCode::none; }
   // Returns whether the latest step was a commit across groups that could not have ended halfway.
-  bool has_two_phases() const { return running_.kind == Step::Kind::groups && node_.commits_across_groups(); }
+  bool has_two_phases() const {
+    return running_.kind == Step::Kind::groups && node_.cluster_has(Ability::two_phase_commit);
+  }
 
  private:
   // Describes the connection at the time at which it began the transaction.

@@ -46,7 +46,7 @@ bool has_small_replies(const LockedGroups& locked) {
 Task<> Execution::run_groups(Conversation& c) {
   const std::shared_ptr<SharedCommits> commits = node_.shared_commits;
   std::optional<SharedCommits::Ticket> ticket;
-  if (commits && may_share_ && node_.commits_across_groups())
+  if (commits && may_share_ && node_.cluster_has(Ability::two_phase_commit))
     if (auto member = SharedCommits::try_make_member(plan_, running_, transaction_, *c.session, node_))
       ticket.emplace(*commits, std::move(*member), *node_.statistics);
   if (ticket && ticket->waits()) co_await c.await_other_connection();

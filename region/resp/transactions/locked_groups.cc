@@ -38,8 +38,8 @@ uint32_t extra_lease_ms_for(size_t locks) {
 }
 
 bool has_wide_updates(const LockedGroups::Context& context) {
-  return context.plan.placement().by_slots && context.node.commits_across_groups() &&
-         context.node.has_wide_updates();
+  return context.plan.placement().by_slots && context.node.cluster_has(Ability::two_phase_commit) &&
+         context.node.cluster_has(Ability::wide_updates);
 }
 
 // The inquiry about a lost request waits for the locks on its key. That may be the transaction's own lock, or
@@ -83,7 +83,7 @@ Bytes new_transaction_id(Prng& random) { return random_place(random).substr(0, k
 LockedGroups::LockedGroups(const Context& context, const Step& step, Prng& random, bool keeps_groups_apart)
     : context_(context),
       step_(step),
-      has_two_phases_(context.node.commits_across_groups()),
+      has_two_phases_(context.node.cluster_has(Ability::two_phase_commit)),
       joins_groups_(has_wide_updates(context) && !keeps_groups_apart),
       members_(context.plan, step, joins_groups_, context.woken_for),
       id_(new_transaction_id(random)),
@@ -397,7 +397,8 @@ Task<> LockedGroups::release(Conversation& c) {
 // Before format 17, only an empty request on the draft renews a lock.
 Request LockedGroups::renewal_of(const Participant& participant) const {
   const KeyView key = participant.commands->key;
-  if (context_.node.has_wide_updates()) return request_to_settle(region::SettleAction::renew, key, id_);
+  if (context_.node.cluster_has(Ability::wide_updates))
+    return request_to_settle(region::SettleAction::renew, key, id_);
   Request renewal = request_for(participant, {key, true});
   region::arg::PartsBefore::set(renewal, 0);
   set_flag(renewal, TransactionFlag::uncommitted);
@@ -411,7 +412,7 @@ std::vector<Request> LockedGroups::renewals() {
   if ((renews_until_ && now > *renews_until_) ||
       (is_unordered && waits_since_ && now - *waits_since_ > kUnorderedWaitMax))
     return {};
-  const bool renews_by_id = context_.node.has_wide_updates();
+  const bool renews_by_id = context_.node.cluster_has(Ability::wide_updates);
   std::vector<Request> requests;
   for (size_t left = std::min(kRenewalsOfTickMax, participants.size()); left > 0; --left) {
     const Participant& one = participants[next_renewed_];

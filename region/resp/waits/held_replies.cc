@@ -108,7 +108,8 @@ std::optional<Failure> HeldReplies::require_regions(const Command& command,
   if (!is_program) return std::nullopt;
   // A coordinator cannot refuse pops before format 15, or in a transaction that also writes to other groups.
   // This node then refuses every write that may follow a read.
-  bool coordinator_refuses = node.has_format_15(), may_follow_read = command.has(Command::kScript);
+  bool coordinator_refuses = node.cluster_has(Ability::format_15),
+       may_follow_read = command.has(Command::kScript);
   if (session.queued) {
     const std::optional<KeyView> key = key_of_sole_group(command, words, session.database, node.placement);
     if (key && !has_queued_write(session)) sole_group_ = Key(node.placement.group_of(*key));

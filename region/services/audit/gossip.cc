@@ -8,7 +8,7 @@
 namespace atolldb::audit {
 
 namespace {
-using services::kAskEventsType, services::kEventsType;
+namespace message_type = services::message_type;
 constexpr size_t kEventsOfAnswer = 256;  // An answer ends with the bucket that reaches this number.
 
 struct AskEvents {
@@ -43,7 +43,7 @@ void Gossip::push() {
   for (const auto& peer : port_.peers()) {
     if (!listens(peer)) continue;
     if (message.empty())
-      message = region::encode_versioned(kEventsType, Events{trail_.take_unsent(), digest()});
+      message = region::encode_versioned(message_type::events, Events{trail_.take_unsent(), digest()});
     port_.send(peer.node, message);
   }
 }
@@ -58,7 +58,7 @@ void Gossip::ask_next() {
     if (known.process == peer.process && known.digest == own) continue;
     const EventSet::Hashes& hashes = trail_.events().hashes();
     const AskEvents ask{{hashes.begin(), hashes.end()}, known.next_bucket};
-    return port_.send(peer.node, region::encode_versioned(kAskEventsType, ask));
+    return port_.send(peer.node, region::encode_versioned(message_type::ask_events, ask));
   }
 }
 
@@ -74,15 +74,16 @@ void Gossip::answer(NodeNumber to, std::span<const uint64_t> hashes, uint32_t fi
     for (const Event* event : differing[reply.next_bucket]) reply.events.push_back(*event);
     reply.next_bucket = (reply.next_bucket + 1) % kBuckets;
   }
-  port_.send(to, region::encode_versioned(kEventsType, reply));
+  port_.send(to, region::encode_versioned(message_type::events, reply));
 }
 
 Status Gossip::handle_message(NodeNumber from, BytesView message) {
   const auto peer = port_.peer(from);
   if (!peer) return ok();
   Known& known = known_[from];
-  if (type_of(message) == kAskEventsType) {
-    const auto ask = region::decode_versioned<AskEvents>(kAskEventsType, message, "a request for events");
+  if (type_of(message) == message_type::ask_events) {
+    const auto ask =
+        region::decode_versioned<AskEvents>(message_type::ask_events, message, "a request for events");
     if (!ask) return ask.error();
     if (ask->hashes.size() != EventSet::kBuckets)
       return {Errc::corrupt, "a request for events has a wrong number of hashes"};
@@ -90,7 +91,7 @@ Status Gossip::handle_message(NodeNumber from, BytesView message) {
     answer(from, ask->hashes, ask->first_bucket);
     return ok();
   }
-  const auto sent = region::decode_versioned<Events>(kEventsType, message, "a peer's events");
+  const auto sent = region::decode_versioned<Events>(message_type::events, message, "a peer's events");
   if (!sent) return sent.error();
   known = {peer->process, sent->digest,
            sent->next_bucket < EventSet::kBuckets ? sent->next_bucket : known.next_bucket};

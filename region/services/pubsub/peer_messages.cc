@@ -19,7 +19,7 @@ Result<PeerMessage> decode_as(crdt::Reader& reader, size_t elements) {
 }  // namespace
 
 void encode(const PeerMessage& message, Bytes& out) {
-  const auto type = static_cast<uint8_t>(services::kPublishedType + message.index());
+  const auto type = static_cast<uint8_t>(services::message_type::published + message.index());
   std::visit([&](const auto& one) { crdt::encode_typed(type, one, out); }, message);
 }
 
@@ -27,9 +27,9 @@ Result<PeerMessage> decode_peer_message(BytesView message) {
   crdt::Reader reader(message);
   const size_t elements = reader.array();
   const uint64_t type = reader.uint(UINT8_MAX);
-  if (type == services::kPublishedType) return decode_as<Published>(reader, elements);
-  if (type == services::kInterestsType) return decode_as<Interests>(reader, elements);
-  if (type == services::kReceiptType) return decode_as<Receipt>(reader, elements);
+  if (type == services::message_type::published) return decode_as<Published>(reader, elements);
+  if (type == services::message_type::interests) return decode_as<Interests>(reader, elements);
+  if (type == services::message_type::receipt) return decode_as<Receipt>(reader, elements);
   return {Errc::corrupt, "found the type " + std::to_string(type) + ", expected a message of pub/sub"};
 }
 

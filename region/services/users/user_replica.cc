@@ -163,7 +163,8 @@ UserReplica::Known& UserReplica::track(const Peer& peer) {
 Status UserReplica::handle_message(Instant now, NodeNumber from, BytesView message) {
   const std::optional<Peer> peer = port_.peer(from);
   if (!peer) return ok();
-  const auto decoded = decode_versioned<UsersMessage>(services::kUsersType, message, "a message about users");
+  const auto decoded =
+      decode_versioned<UsersMessage>(services::message_type::users, message, "a message about users");
   if (!decoded) return decoded.error();
   Known& known = track(*peer);
   known.has_spoken = true;
@@ -271,7 +272,7 @@ void UserReplica::tell(Instant now, const Peer& peer, bool wants_set) {
     known.send_again =
         now + peer.delay + Duration::millis(static_cast<int64_t>(message.set.size()) / kRepeatedBytesPerMs);
   }
-  port_.send(peer.node, encode_versioned(services::kUsersType, message));
+  port_.send(peer.node, encode_versioned(services::message_type::users, message));
 }
 
 // Returns nothing while the change should wait for more copies.

@@ -2,6 +2,7 @@
 
 #include "crdt/encoding/wire.h"
 #include "region/core/formats/message.h"
+#include "topology/peer_messages.h"
 #include "wan/core/message.h"
 
 namespace atolldb::sim {
@@ -64,8 +65,7 @@ Cause cause_of_region(region::MessageType type) {
 }
 
 Cause cause_of(uint64_t type) {
-  if (type < region::kWanTypesFrom || type >= region::kWanTypesEnd)
-    return cause_of_region(static_cast<region::MessageType>(type));
+  if (!topology::is_passed_on(type)) return cause_of_region(static_cast<region::MessageType>(type));
   switch (static_cast<wan::MessageType>(type)) {
     case wan::MessageType::open:
     case wan::MessageType::unsent:

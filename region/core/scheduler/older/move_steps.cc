@@ -1,4 +1,4 @@
-#include "region/core/scheduler/move_steps.h"
+#include "region/core/scheduler/older/move_steps.h"
 
 #include <utility>
 

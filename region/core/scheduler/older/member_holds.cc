@@ -1,4 +1,4 @@
-#include "region/core/scheduler/member_holds.h"
+#include "region/core/scheduler/older/member_holds.h"
 
 #include <algorithm>
 

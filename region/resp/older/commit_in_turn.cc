@@ -1,4 +1,4 @@
-#include "region/resp/transactions/commit_in_turn.h"
+#include "region/resp/older/commit_in_turn.h"
 
 #include <algorithm>
 #include <numeric>
