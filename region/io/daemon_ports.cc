@@ -13,7 +13,7 @@
 namespace atolldb::region {
 namespace {
 
-bool has_ability(const Engine& engine, resp::Ability ability) {
+bool has_ability(const node::Engine& engine, resp::Ability ability) {
   using region::Feature;
   using resp::Ability;
   switch (ability) {
