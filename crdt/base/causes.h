@@ -14,9 +14,8 @@ inline constexpr Errc kNeedsOperator{128};  // Unlike an outage, this refusal la
 inline constexpr Errc kNeedsUpgrade{129};   // This refusal lasts too, and no router repeats the request.
 inline constexpr Errc kLargeReplies{130};
 inline constexpr Errc kUnknownOperation{131};
-inline constexpr Errc kUnknownRight{132};    // The access check does not know the operation.
-inline constexpr Errc kSeveralUpdates{140};  // The commands of a transaction cannot form one update.
-// The message of each further cause begins with its Redis code, because older nodes pass it on unchanged.
+inline constexpr Errc kUnknownRight{132};  // The access check does not know the operation.
+// The message of each cause up to 139 begins with its Redis code, because older nodes pass it on unchanged.
 inline constexpr Errc kNotOffered{133};
 inline constexpr Errc kCrossSlot{134};
 inline constexpr Errc kInvalidObject{135};
@@ -24,6 +23,8 @@ inline constexpr Errc kNoGroup{136};
 inline constexpr Errc kNoStream{137};
 inline constexpr Errc kBusyGroup{138};
 inline constexpr Errc kOutOfMemory{139};  // A cache cannot make room for the write.
+
+inline constexpr Errc kSeveralUpdates{140};  // The commands of a transaction cannot form one update.
 }  // namespace cause
 
 constexpr bool is_cause(Errc code) { return code >= cause::kNeedsOperator; }

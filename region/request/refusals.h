@@ -1,6 +1,6 @@
 #pragma once
 // Builds and classifies refusals. A refusal that a caller must recognize needs a code or a cause. No code may
-// examine a message, except that the codec restores the causes in the responses of versions before 0.6.
+// examine a message, except that the codec restores the causes that older versions do not send.
 
 #include "crdt/base/causes.h"
 #include "region/request/request.h"

@@ -177,7 +177,6 @@ void ReadBarriers::report_uses() {
 // A question wakes no partition, because it starts no timer.
 void ReadBarriers::on_asked(NodeNumber from, uint32_t process, const AskReadPoints& asked) {
   const Peer& sender = *node_.peers.find(from);
-  if (!sender.local) return;
   if (!canary("cache_ignores_followers"))
     for (const uint64_t hash : asked.used) work_.recent_uses.note(hash, node_.data_time_ms());
   if (asked.token == 0) return;

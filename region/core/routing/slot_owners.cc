@@ -42,8 +42,7 @@ bool is_closed_or_valid(const topology::Address& port) {
 
 void SlotOwners::on(NodeNumber from, uint32_t process, const Leads& leads) {
   Peer& peer = *peers_.find(from);
-  if (!peer.local || peer.speaks != process || !topology::is_host(leads.host) || leads.port > UINT16_MAX)
-    return;
+  if (peer.speaks != process || !topology::is_host(leads.host) || leads.port > UINT16_MAX) return;
   if (leads.resp_port != 0 && (!topology::is_host(leads.resp_host) || leads.resp_port > UINT16_MAX)) return;
   if (leads.askers.size() > topology::SentinelMap::kAskersMax) return;
   if (!is_closed_or_valid(leads.sentinel) || !is_closed_or_valid(leads.replica)) return;

@@ -156,10 +156,9 @@ Failure across_groups(BytesView what, const Placement& placement) {
 
 std::optional<Failure> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                  uint8_t database, const Node* node) {
-  if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
-  if (!command.has(Command::kIsolated) && !command.since && !may_name_several_keys(command))
-    return std::nullopt;
   if (command.since && node != nullptr && !node->cluster_has(*command.since)) return needs_upgrade(command);
+  if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
+  if (!command.has(Command::kIsolated) && !may_name_several_keys(command)) return std::nullopt;
   if (command.has(Command::kIsolated)) return fault_of_isolated(command, words, database, node);
   if (command.has(Command::kOneGroup, words) && node != nullptr &&
       !node->cluster_has(Ability::two_phase_commit)) {

@@ -1,7 +1,7 @@
 #pragma once
-// Lists what the port may ask of coordinators only when no node is too old for it. The port learns about the
-// versions of other nodes solely through Node::cluster_has(), and the daemon maps each ability to a feature
-// of region/core/formats/forms.h. The rest of this folder runs only in a cluster that lacks an ability.
+// Lists what the port may ask of coordinators only when no node is too old for it. The port chooses its
+// requests by Node::cluster_has(), and the daemon maps each ability to a feature of
+// region/core/formats/forms.h. The rest of this folder runs only in a cluster that lacks an ability.
 
 #include <cstdint>
 
