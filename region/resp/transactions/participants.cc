@@ -11,7 +11,7 @@ Participants::Participants(const TransactionPlan& plan, const Step& step, bool j
     : plan_(plan), step_(step), indexes_(step.groups.size()) {
   struct Place {
     uint32_t unit, group;
-    auto operator<=>(const Place&) const = default;
+    auto operator<=>(const Place&) const = default;  // NOLINT(modernize-use-nullptr)
   };
   std::vector<Place> places;
   places.reserve(step.groups.size());
