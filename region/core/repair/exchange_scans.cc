@@ -309,6 +309,8 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   serving.vote = node_.own.standing == Standing::vote;
   serving.entered = partition.entered_deltas.begin_scan();
   if (!serving.lacks.empty()) partition.entered_deltas.pin_backlog(serving.backlog_begin);
+  // retain_log() narrows this hold within a second. A small log could turn over before then.
+  journal_.store.hold_log(node_.store.log_begin());
   serving.checked = serving.entered;
   serving.ordered = scan.clock;
   serving.far = !is_near(from);
