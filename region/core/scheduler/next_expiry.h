@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "crdt/replica/key_state.h"
+#include "crdt/replica/mutation.h"
+#include "crdt/replica/replica.h"
 #include "crdt/rows/field_index.h"
 
 namespace atolldb::region {
