@@ -452,8 +452,9 @@ Events LoggedStore::poll() {
     events.checkpoint_done = true;
     drop_log();
   }
-  disk_full_ = !pool_->has_room() || !checkpointer_->has_reserve();
-  if (!pool_->has_room())
+  const bool has_segments = pool_->has_room();
+  disk_full_ = !has_segments || !checkpointer_->has_reserve();
+  if (!has_segments)
     drop_log();
   else if (pool_->take_disk_news() || has_data_lacked_space_)
     make_way_for_data();

@@ -21,7 +21,7 @@ constexpr BytesView kNoBaseline("\xc0", 1);
 
 // Returns whether all rows of the key are integer totals without expiry times, so that no TTL concerns the
 // key.
-bool has_only_lasting_totals(const Replica& replica, const Bytes& prefix) {
+bool has_only_lasting_totals(const Replica& replica, BytesView prefix) {
   bool are_lasting = true;
   const auto visit = [&](BytesView key, BytesView row) {
     are_lasting = key[prefix.size()] == static_cast<char>(RowTag::total) && read_total_row(row);
@@ -53,7 +53,8 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
   if (!replica.is_quiet(head.key) || is_long(head.key) || (replica.dated() && !backoff.take_turn()))
     return std::nullopt;
   PlainAdd out{.head = head, .place = replica.placement().place_in(replica.partition(), head.key)};
-  const Bytes prefix = key_prefix(out.place, head.key);
+  const KeyBounds bounds(out.place, head.key);
+  const BytesView prefix = bounds.prefix();
   out.row_key = row_key(prefix, total_row(head.dot.actor));
   out.total = {head.dot.counter, head.dot.counter, amount};
   out.adds_key = true;
@@ -78,7 +79,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
     out.total = {head.dot.counter, total.started, total.sum + amount};
     return true;
   };
-  replica.rows().skim(prefix, key_end(prefix), std::cref(visit));
+  replica.rows().skim(prefix, bounds.end(), std::cref(visit));
   backoff.note_outcome(plain);
   if (!plain || !fits_64_bits(all)) return std::nullopt;
   sum = static_cast<int64_t>(all);

@@ -61,7 +61,7 @@ std::optional<PlainPlace> read_place(const Replica& replica, KeyView key, const 
     out.until_ms = old->until_ms;
     return true;
   };
-  replica.rows().walk_summaries(out.prefix, key_end(out.prefix), std::cref(visit));
+  replica.rows().walk_summaries(out.prefix, KeyBounds(out.key, key).end(), std::cref(visit));
   return plain ? std::optional(std::move(out)) : std::nullopt;
 }
 
