@@ -3,9 +3,17 @@ project('atoll', 'cpp',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
   default_options: [
-    'cpp_std=c++20', 'warning_level=0', 'optimization=2', 'debug=false', 'b_ndebug=false',
+    'warning_level=0', 'optimization=2', 'debug=false', 'b_ndebug=false',
     'default_library=static', 'b_pie=true',
   ])
+
+# Debian 12's Meson does not know this value of cpp_std. The argument also overrides the standard of a parent project.
+standard = '-std=c++23'
+add_project_arguments(standard, language: 'cpp')
+if not meson.get_compiler('cpp').compiles('#include <version>\nstatic_assert(_GLIBCXX_RELEASE >= 16);', args: standard)
+  error('found the compiler @0@ @1@ without the C++ library of GCC 16; '.format(meson.get_compiler('cpp').get_id(),
+    meson.get_compiler('cpp').version()) + 'set CXX to GCC 16 or later, or to a Clang that uses its library')
+endif
 
 quick = get_option('profile') == 'quick'
 

@@ -68,11 +68,11 @@ step() {
   return "$status"
 }
 
-# Prints the compiler of the quick profile: a Clang of version 19 or later that can use this system's C++ library.
+# Prints the compiler of the quick profile: Clang 22 or later, if it uses the C++ library of GCC 16 or later.
 quick_compiler() {
-  local compiler
-  for compiler in clang++-19 clang++; do
-    if "$compiler" -std=c++20 -x c++ -fsyntax-only - 2>/dev/null <<<$'#include <span>\nstatic_assert(__clang_major__ >= 19);'; then
+  local compiler probe=$'#include <span>\nstatic_assert(__clang_major__ >= 22 && _GLIBCXX_RELEASE >= 16);'
+  for compiler in clang++-22 clang++; do
+    if "$compiler" -std=c++23 -x c++ -fsyntax-only - 2>/dev/null <<<"$probe"; then
       if command -v ccache >/dev/null; then say "ccache $compiler"; else say "$compiler"; fi
       return 0
     fi

@@ -1,6 +1,6 @@
 #pragma once
-// Result<T>: a value or an Error, shaped like std::expected so that C++23 is a rename. Operational failure
-// only; broken logic is ensure(), absence is std::optional.
+// A Result<T> holds a value or an Error. It reports operational failures; ensure() is for broken logic, and
+// std::optional for absence. The installed headers need only C++20, so they cannot use std::expected.
 
 #include <string>
 #include <utility>

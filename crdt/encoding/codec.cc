@@ -1,6 +1,7 @@
 #include "crdt/encoding/codec.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 
 namespace atolldb::crdt {
@@ -11,7 +12,7 @@ constexpr size_t kActorsAhead = 16;  // the most entries that are preallocated, 
 
 template <int kWidth>
 void put_big_endian(char* to, uint64_t value) {
-  const uint64_t swapped = __builtin_bswap64(value << (64 - 8 * kWidth));
+  const uint64_t swapped = std::byteswap(value << (64 - 8 * kWidth));
   std::memcpy(to, &swapped, kWidth);
 }
 
@@ -19,7 +20,7 @@ template <int kWidth>
 uint64_t get_big_endian(const char* from) {
   uint64_t value = 0;
   std::memcpy(&value, from, kWidth);
-  return __builtin_bswap64(value) >> (64 - 8 * kWidth);
+  return std::byteswap(value) >> (64 - 8 * kWidth);
 }
 
 void pack_actor(const Actor& actor, char* to) {

@@ -1,5 +1,6 @@
 #include "crdt/encoding/wire.h"
 
+#include <bit>
 #include <cstring>
 #include <msgpack/pack.hpp>
 
@@ -90,7 +91,7 @@ uint64_t Reader::big_endian(int width) {
   else
     std::memcpy(&value, at_, static_cast<size_t>(width));
   at_ += width;
-  return __builtin_bswap64(value) >> (64 - 8 * width);
+  return std::byteswap(value) >> (64 - 8 * width);
 }
 
 // Reads a number of `width` bytes. Fails if it is below `least`, because a shorter encoding then exists.

@@ -34,8 +34,7 @@ constexpr uint64_t offset_of_slot(uint64_t slot) { return (slot - kFirstExtentSl
 inline constexpr uint64_t kLastSlot = slot_at(kBitmapBytesMax);
 
 inline RowName extent_row(uint64_t layer, uint64_t slot) {
-  return {RowTag::extent,
-          std::bit_cast<RowId>(std::array{__builtin_bswap64(layer), __builtin_bswap64(slot)})};
+  return {RowTag::extent, std::bit_cast<RowId>(std::array{std::byteswap(layer), std::byteswap(slot)})};
 }
 inline uint64_t layer_in(const RowId& id) { return read_big_endian({id.data(), 8}); }
 inline uint64_t slot_in(const RowId& id) { return read_big_endian({id.data() + 8, 8}); }

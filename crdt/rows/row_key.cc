@@ -3,6 +3,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 #include <utility>
 
@@ -71,8 +72,8 @@ RowName journal_row(const Dot& loser, BytesView item) {
 Actor actor_of(const RowName& total) { return unpack_actor({total.id.data(), kActorBytes}); }
 
 std::array<char, 10> key_head(const KeyPlace& place) {
-  const uint16_t partition = __builtin_bswap16(raw(place.partition));
-  const uint64_t hash = __builtin_bswap64(place.hash);
+  const uint16_t partition = std::byteswap(raw(place.partition));
+  const uint64_t hash = std::byteswap(place.hash);
   std::array<char, 10> out;
   std::memcpy(out.data(), &partition, sizeof partition);
   std::memcpy(out.data() + sizeof partition, &hash, sizeof hash);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cstring>
 
 #include "crdt/base/big_endian.h"
@@ -27,7 +28,7 @@ char* pack_leaf(char* out, uint32_t leaf, const Digest& digest) {
   *out++ = static_cast<char>(leaf);
   *out++ = '\xc4';
   *out++ = kDigestBytes;
-  const uint64_t halves[] = {__builtin_bswap64(digest.high), __builtin_bswap64(digest.low)};
+  const uint64_t halves[] = {std::byteswap(digest.high), std::byteswap(digest.low)};
   std::memcpy(out, halves, kDigestBytes);
   return out + kDigestBytes;
 }

@@ -52,7 +52,7 @@ void open_bit(lua_State* lua) {
       {"band", join_all<std::bit_and<>>},
       {"bnot", [](lua_State* l) { return push_bits(l, ~bits_at(l, 1)); }},
       {"bor", join_all<std::bit_or<>>},
-      {"bswap", [](lua_State* l) { return push_bits(l, __builtin_bswap32(bits_at(l, 1))); }},
+      {"bswap", [](lua_State* l) { return push_bits(l, std::byteswap(bits_at(l, 1))); }},
       {"bxor", join_all<std::bit_xor<>>},
       {"lshift", [](lua_State* l) { return push_bits(l, bits_at(l, 1) << places(l)); }},
       {"rol", [](lua_State* l) { return push_bits(l, std::rotl(bits_at(l, 1), places(l))); }},

@@ -47,7 +47,7 @@ uint64_t Memtable::prefix_of(BytesView key) {
     std::memcpy(&prefix, key.data(), sizeof prefix);
   else
     std::memcpy(&prefix, key.data(), key.size());
-  return __builtin_bswap64(prefix);
+  return std::byteswap(prefix);
 }
 
 bool Memtable::before(const Slot& slot, uint64_t prefix, BytesView key) {

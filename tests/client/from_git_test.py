@@ -28,7 +28,7 @@ WRAP = "[wrap-git]\nurl = file://{}\nrevision = head\ndepth = 1\n[provide]\ndepe
 MESON = """project('visits', 'cpp', default_options: ['cpp_std=c++20', 'optimization=0'])
 executable('visits', 'visits.cc', dependencies: dependency('atoll'))
 """
-CMAKE = """cmake_minimum_required(VERSION 3.16)
+CMAKE = """cmake_minimum_required(VERSION 4.4)
 project(visits LANGUAGES CXX)
 {}
 add_executable(visits visits.cc)

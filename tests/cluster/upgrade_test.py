@@ -51,7 +51,9 @@ def build_release(commit, *options):
         os.makedirs(source, exist_ok=True)
         archive = subprocess.run(["git", "-C", ROOT, "archive", commit], check=True, stdout=subprocess.PIPE).stdout
         subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
-        subprocess.run(["meson", "setup", build, source, "-Dbatch=true", "-Dtests=false", *options], check=True)
+        # The releases were written for Debian's own GCC.
+        subprocess.run(["meson", "setup", build, source, "-Dbatch=true", "-Dtests=false", *options], check=True,
+                       env={"CXX": "/usr/bin/g++", **os.environ})
     subprocess.run(["ninja", "-C", build, "atoll", "atolld"], check=True)
     return os.path.join(build, "atoll")
 

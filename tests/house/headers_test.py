@@ -16,7 +16,7 @@ import tree
 
 SECONDS_MAX = 240
 # As in meson.build.
-FLAGS = ["-std=c++20", "-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wno-missing-field-initializers", "-Werror",
+FLAGS = ["-std=c++23", "-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wno-missing-field-initializers", "-Werror",
          "-DMSGPACK_NO_BOOST", '-DATOLL_VERSION="0"']
 # Sources also get the flags of their targets and libraries.
 SOURCE_FLAGS = FLAGS + ["-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-DTOML_HEADER_ONLY=0", '-DATOLL_SOURCE_DIR=""',

@@ -17,6 +17,7 @@ import tempfile
 import headers_test
 import tree
 
+TIDY = "clang-tidy-22"
 FLAGS = headers_test.SOURCE_FLAGS + ["-w"]  # The build reports the warnings.
 FINDING = re.compile(r"^(\S+:\d+):\d+: (?:warning|error): (.*?)(?:,-warnings-as-errors)?(\]?)$", re.M)
 NOT_COMPILED = "clang-diagnostic-error"
@@ -29,7 +30,7 @@ def read_together(root: str, paths: list[str], new: list[str]) -> list[str]:
     with tempfile.NamedTemporaryFile("w", suffix=".cc") as unit:
         unit.writelines('#include "{}"\n'.format(path) for path in paths)
         unit.flush()
-        command = ["clang-tidy", "--quiet", "--config-file=" + os.path.join(root, ".clang-tidy"), "--header-filter=.*",
+        command = [TIDY, "--quiet", "--config-file=" + os.path.join(root, ".clang-tidy"), "--header-filter=.*",
                    "--line-filter=" + only, unit.name, "--", "-I", root]
         done = subprocess.run(command + FLAGS, capture_output=True, text=True, check=False)
     findings = ["{}: {}{}".format(os.path.relpath(place, root), text, end)
@@ -57,8 +58,8 @@ def by_layer(paths: list[str]) -> list[list[str]]:
 
 
 def check(root: str) -> list[str]:
-    if shutil.which("clang-tidy") is None:
-        raise tree.Skip("found no clang-tidy, expected it; tools/packages check installs it")
+    if shutil.which(TIDY) is None:
+        raise tree.Skip(f"found no {TIDY}, expected it; tools/packages check installs it")
     new = tree.new_files(root, tree.CODE)
     if "--all" not in sys.argv:
         new = sorted({*new}.intersection(tree.touched_files(root, tree.CODE)))

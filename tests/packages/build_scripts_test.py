@@ -96,7 +96,7 @@ class Stubbed(unittest.TestCase):
             (self.root / name).mkdir()
         for name in ("build", "packages", "quickstart", "steps.sh"):
             shutil.copy(SOURCE / "tools" / name, self.root / "tools")
-        for name in ("apt-get", "dpkg", "dpkg-query", "apt-cache", "clang++-19"):
+        for name in ("apt-get", "dpkg", "dpkg-query", "apt-cache", "clang++-22"):
             self.stub(name, "")
         self.stub("clang++", "exit 1")
         self.stub("meson", 'echo "$*" >options; test "$2" = --reconfigure && exit; mkdir -p "$2"\n'
@@ -129,7 +129,7 @@ class Profiles(Stubbed):
         self.assertIn("words: dev down --dir", self.shell("tools/quickstart --optimized"))
 
     def test_without_clang_the_build_is_optimized(self) -> None:
-        self.stub("clang++-19", "exit 1")
+        self.stub("clang++-22", "exit 1")
         self.assertIn("profile: optimized, in build-optimized", self.shell("tools/quickstart"))
 
     def test_an_existing_folder_is_used(self) -> None:

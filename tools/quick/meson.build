@@ -47,13 +47,11 @@ endif
 
 clang = meson.get_compiler('cpp')
 if clang.get_id() != 'clang' or get_option('b_sanitize') != 'none'
-  error('the quick profile needs Clang without sanitizers; set CXX=clang++-19, or leave out -Dprofile=quick')
+  error('the quick profile needs Clang without sanitizers; set CXX=clang++-22, or leave out -Dprofile=quick')
 endif
 # LLVM's own options are no stable interface, so they are probed.
 add_project_arguments('-O1', clang.get_supported_arguments(
   '-mllvm=-inline-threshold=25', '-mllvm=-inlinehint-threshold=50', '-mllvm=-fast-isel'), language: 'cpp')
-# Clang warns about the inside of GCC 12's std::stable_sort.
-add_project_arguments('-Wno-deprecated-declarations', language: 'cpp')
 meson.add_install_script('sh', '-c', 'printf "%s\\n" "" "$@" >&2', 'sh',
   'WARNING: the installed files have the quick profile, which is too slow for measurements and production.',
   'To replace them, run `tools/build --optimized`, and then `meson install -C build`.')
@@ -64,7 +62,7 @@ foreach name, entry : precompiled
   header = custom_target(name + '.pch', input: 'precompile.py', output: [name + '.pch', name + '.h'], depfile: name + '.d',
     # The version makes Ninja compile the header again after an upgrade of Clang.
     command: [find_program('python3'), '@INPUT@', '@OUTPUT0@', ','.join(entry[0]), clang.cmd_array(), shared_args,
-              get_option('cpp_args'), '-std=' + get_option('cpp_std'), '-I' + source_from_build.stdout().strip(),
+              get_option('cpp_args'), standard, '-I' + source_from_build.stdout().strip(),
               '-D_GLIBCXX_ASSERTIONS', '-D_FILE_OFFSET_BITS=64', '-DATOLL_CLANG=' + clang.version()])
   pch += {name: declare_dependency(sources: header[0],
     compile_args: shared_args + ['-include-pch', 'tools/quick' / name + '.pch'])}

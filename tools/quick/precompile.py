@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Precompiles headers for the quick profile.
 
-Example: precompile.py base.pch map,crdt/base/key.h clang++-19 -std=c++20 -I..
+Example: precompile.py base.pch map,crdt/base/key.h clang++-22 -std=c++23 -I..
 
 Clang stores absolute paths in a precompiled header, so no other checkout can use the file, and ccache must not cache
 it. The objects that are compiled with the file do not depend on those paths. This script therefore writes a checksum of

@@ -30,7 +30,6 @@ namespace atolldb::crdt::streams {
 
 struct Id {
   uint64_t ms = 0, seq = 0;
-  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
   friend constexpr auto operator<=>(const Id&, const Id&) = default;
 };
 inline constexpr Id kLastId{UINT64_MAX, UINT64_MAX};

@@ -42,7 +42,6 @@ class ParkedRequests {
     NodeNumber via{};  // who forwarded them; 0: this node's clients
     bool weak = false;
     uint64_t key = 0;  // This is odd for the lane of one key, and even for that of one page.
-    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
     friend auto operator<=>(const Source&, const Source&) = default;
   };
   using Lane = std::pair<PartitionId, Source>;

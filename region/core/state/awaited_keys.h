@@ -31,7 +31,6 @@ class AwaitedKeys {
     uint64_t connection = 0;
     bool for_sorted_set = false;
     std::optional<Bytes> destination = {};  // The client moves its item to this list.
-    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
     friend auto operator<=>(const Place&, const Place&) = default;
   };
 
