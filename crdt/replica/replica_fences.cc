@@ -125,7 +125,10 @@ void Replica::erase_key(const At& at) {
   const auto take = [&](BytesView key, BytesView bytes) {
     const std::optional<RowKeyParts> row = parse_row_key(key);
     ensure(row.has_value(), "the store holds row keys");
-    if (is_item(row->name.tag) && (items += held_weight(bytes)) > items_max) return false;
+    if (is_item(row->name.tag)) {
+      items += held_weight(bytes);
+      if (items > items_max) return false;
+    }
     if (row->name != fence_row()) erased.push_back(held_row(*row, key, bytes, true));
     return true;
   };

@@ -32,6 +32,7 @@ struct Kept : CoordinatorRig {
   // A large set is deleted: its rows go in steps.
   void begin_clear() {
     std::vector<Bytes> names;
+    names.reserve(kElements);
     for (size_t i = 0; i < kElements; ++i) names.push_back(std::to_string(i));
     merge(*crdt::sets::add(own().data(), "s", {names.begin(), names.end()}, {dot.actor, 1}, {})->delta);
     merge(*crdt::clear_collections(own().data(), "s", {dot.actor, 2})->delta);

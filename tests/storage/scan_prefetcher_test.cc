@@ -312,10 +312,11 @@ TEST_CASE("scan prefetcher: a listing of keys, the fetch passes over the rows of
   CHECK(pages_read_by([&] {
           table->plan_fetch({{{hashed_row_key(0), Bytes("\0\2", 2)}}, kKeys, 0})->finish();
         }) < kKeys * 10);
-  CHECK(pages_read_by([&] {
-          const auto cursor = table->cursor(Table::Part::rows, {});
-          for (uint64_t key = 0; key < kKeys; ++key) cursor->seek(hashed_row_key(key << 60));
-        }) == 0);
+  const auto seek_each_key = [&] {
+    const auto cursor = table->cursor(Table::Part::rows, {});
+    for (uint64_t key = 0; key < kKeys; ++key) cursor->seek(hashed_row_key(key << 60));
+  };
+  CHECK(pages_read_by(seek_each_key) == 0);
 }
 
 TEST_CASE("merge prefetcher: scattered rows enter a cold tree, other threads read most of its pages",

@@ -273,14 +273,15 @@ class DumpWalk {
 
   const DumpSnapshots::Snapshot& open_snapshot(KeyView key) {
     const uint64_t id = snapshot_id(node_, partition_);
-    return name_in_page(
-        partition_.rows().snapshots().open(partition_.data(), key, reader_, id, node_.now.monotonic));
+    const DumpSnapshots::Snapshot& snapshot =
+        partition_.rows().snapshots().open(partition_.data(), key, reader_, id, node_.now.monotonic);
+    name_in_page(snapshot);
+    return snapshot;
   }
 
-  const DumpSnapshots::Snapshot& name_in_page(const DumpSnapshots::Snapshot& snapshot) {
+  void name_in_page(const DumpSnapshots::Snapshot& snapshot) {
     page_.found = true;
     page_.number = static_cast<int64_t>(snapshot.id);
-    return snapshot;
   }
 
   void add(KeyView key, crdt::DumpedKey&& dumped) {

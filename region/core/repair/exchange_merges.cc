@@ -40,7 +40,8 @@ bool Exchanges::awaits_chunk(const Partition& partition) const {
   bool waits = false;
   for (uint32_t ahead = 0; ahead < std::min<uint32_t>(staging.left(), kApplyBytes / kChunkBytes); ++ahead) {
     const Bytes key = staging.key(staging.merged() + ahead);
-    if (node_.store.read_ahead({{{key, key + '\0'}}, 1, 2 * kChunkBytes, true}) && ahead == 0) waits = true;
+    storage::ScanStep step{{{key, key + '\0'}}, 1, 2 * kChunkBytes, true};
+    if (node_.store.read_ahead(std::move(step)) && ahead == 0) waits = true;
   }
   return waits;
 }

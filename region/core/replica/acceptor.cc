@@ -323,7 +323,8 @@ crdt::DotSet Acceptor::carry_out(const Epoch& epoch, const crdt::DotSet& committ
 
 // No client waits for the second acknowledgement, so it usually shares the sync of a later update.
 void Acceptor::note_applied(size_t bytes) {
-  if ((applied_bytes_ += bytes) < kAppliedBytesWorthSync) return;
+  applied_bytes_ += bytes;
+  if (applied_bytes_ < kAppliedBytesWorthSync) return;
   applied_bytes_ = 0;
   out_.want_sync(store_.log_end());
 }

@@ -1,6 +1,7 @@
 #include "region/core/replica/change_index.h"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "crdt/base/big_endian.h"
@@ -87,7 +88,7 @@ void ChangeIndex::add_fold(const crdt::Fold& fold) {
   append_fold(state_.open, fold);
   crdt::DotSet all = crdt::minus(std::exchange(state_.folded, {}), crdt::minus(fold.floors, fold.issued));
   all.join(crdt::minus(fold.issued, crdt::floors_of(fold.issued)));
-  const crdt::DotSet::Entries& starts = all.entries();
+  const std::span starts(all.entries());
   for (size_t i = 0; i < starts.size(); ++i) {
     const size_t later = i + kFoldedStartsOfNode;
     if (starts[i].width == 0 && (later >= starts.size() || starts[later].actor.node != starts[i].actor.node))

@@ -259,6 +259,7 @@ Task<> read_or_wait(Conversation& c, const Node& node, bool of_group) {
     if (!has_found_nothing(tried)) co_return write_last_reply(c, std::move(tried));
   } else if (may_find_entries) {
     std::vector<Request> requests;
+    requests.reserve(read.size());
     for (size_t i = 0; i < read.size(); ++i) requests.push_back(read.request(i));
     std::vector<Response> reads = co_await c.ask_all(std::move(requests));
     for (const Response& one : reads) c.keep(one);

@@ -47,7 +47,8 @@ void PostponedReads::note_coroutine(uint32_t slot, KeyView group) {
 }
 
 void PostponedReads::forget(uint32_t slot) {
-  if (begin_ == end_ || entries_[begin_].slot != slot || ++begin_ < end_) return;
+  if (begin_ == end_ || entries_[begin_].slot != slot) return;
+  if (++begin_ < end_) return;
   begin_ = end_ = 0;
   if (entries_.size() > kSpareEntriesMax) entries_ = std::vector<Entry>();
 }
