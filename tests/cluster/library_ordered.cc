@@ -9,6 +9,11 @@
 #include "client/ordered.h"
 #include "client/session.h"
 
+// GCC 16 mistakes the destruction of an initializer list after && for the use of a dangling pointer.
+#ifndef __clang__
+#pragma GCC diagnostic ignored "-Wdangling-pointer"
+#endif
+
 namespace atolldb::client {
 namespace {
 

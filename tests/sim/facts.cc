@@ -181,7 +181,12 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     if (record.verdict == region::Verdict::absent) update.condition = region::Condition::absent;
     if (record.verdict == region::Verdict::present) update.condition = region::Condition::present;
   }
-  for (Update& write : is_batch ? split_batch(*delta, update, batch_writes_) : std::vector{update}) {
+  std::vector<Update> writes;
+  if (is_batch)
+    writes = split_batch(*delta, update, batch_writes_);
+  else
+    writes.push_back(update);
+  for (Update& write : writes) {
     note_seen(*delta, had(machine, record.partition), write);
     by_key_[write.key].push_back(write.index);
     of_partition_[raw(write.partition)].push_back(write.index);

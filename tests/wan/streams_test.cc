@@ -103,7 +103,7 @@ TEST_CASE("streams: a marker overtakes the update that it names, a session waits
   TwoRegions regions;
   regions.link.delays = [](wan::MessageType type) { return type == wan::MessageType::parcel; };
   regions.a.set("k", "v");
-  regions.b.wait_for(regions.a.entered());
+  regions.b.wait_for(regions.a.last_entered_stamp());
   regions.run_for(Duration::seconds(1));
   CHECK(regions.b.waits());
   regions.link.delays = {};

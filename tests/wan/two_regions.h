@@ -48,7 +48,7 @@ class MemoryRegion final : public wan::Port {
   void set(BytesView key, BytesView value) { log(data_.set(key, value)); }
   void del(BytesView key) { log(data_.del(key)); }
   Bytes get(BytesView key) { return data_.get(key); }
-  crdt::Hlc entered() const { return entered_; }  // the stamp of the last update that entered
+  crdt::Hlc last_entered_stamp() const { return entered_; }
   void set_room(bool room) { room_ = room; }
   // The log has grown too large: updates that the other region lacks can no longer be sent one by one.
   void drop_log();

@@ -12,7 +12,7 @@ using namespace atolldb::sim;
 
 namespace {
 // Measured once, since a measurement is a function of its shape.
-const Measured& measured(const Shape& shape, uint32_t partitions) {
+const Measured& measured(Shape shape, uint32_t partitions) {
   static std::map<std::tuple<uint32_t, uint32_t, uint32_t>, Measured> known;
   const auto at = std::tuple(shape.regions, shape.nodes, partitions);
   if (const auto found = known.find(at); found != known.end()) return found->second;
