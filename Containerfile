@@ -3,13 +3,14 @@
 #   docker build -f Containerfile -t atoll .
 #   podman build --format docker -t atoll .      (Podman's own format has no health checks)
 
-ARG BASE=debian:12-slim
+# The base must be Debian 12 or 13 with GCC 16. Only the libraries that Atoll loads go from there into the image.
+ARG BASE=gcc:16
 
 FROM ${BASE} AS toolchain
 COPY tools/packages tools/steps.sh /src/tools/
 RUN apt-get update && \
     DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-      $(bash /src/tools/packages build --list | grep -vx ccache) busybox ca-certificates redis-tools && \
+      $(bash /src/tools/packages build --list | grep -vx ccache) busybox ca-certificates patchelf redis-tools && \
     apt-get clean
 
 FROM toolchain AS configured

@@ -1,17 +1,21 @@
 #!/usr/bin/env python3
 """Builds the Containerfile with Buildah, without a container engine and without an image registry.
 
-mmdebstrap makes the base image from this machine's package source. A work folder keeps the layers, so a second build
-repeats only the steps that have changed."""
+mmdebstrap makes the base image from this machine's package source, and this machine's GCC is added to it. A work folder
+keeps the layers, so a second build repeats only the steps that have changed."""
 
 import argparse
 import json
 import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
+sys.path.insert(1, str(SOURCE / "tests/packages"))
+from debian import copy_compiler  # noqa: E402
+
 BASE = "localhost/atoll-base"
 # Debian's slim image leaves these files out, so the Containerfile must not need them.
 SLIM = (*("path-exclude=/usr/share/{}/*".format(name) for name in ("doc", "info", "locale", "man")),
@@ -58,6 +62,7 @@ class Image:
             (self.work / "base.new").rename(archive)
         container = self.ask("from", "scratch")
         self.buildah("add", "--quiet", container, archive, "/")
+        copy_compiler(Path(self.ask("mount", container)))
         self.buildah("commit", "--quiet", "--rm", container, BASE)
 
     def build_stage(self, name, *options):

@@ -10,6 +10,7 @@ import json
 import os
 import platform
 import shlex
+import shutil
 import struct
 import subprocess
 import unittest
@@ -182,4 +183,5 @@ class Arm64(FolderTest):
 
 if __name__ == "__main__":
     require(platform.machine() == "x86_64", "x86-64, on which it emulates arm64")
+    require(shutil.which("aarch64-linux-gnu-g++") is not None, "GCC 16 as aarch64-linux-gnu-g++")
     unittest.main()

@@ -4,6 +4,7 @@ import os
 import platform
 import shutil
 import subprocess
+import unittest
 from pathlib import Path
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8", "HOME": "/tmp", "TERM": "dumb"}
@@ -35,6 +36,25 @@ def build_archive(source: Path, out: Path, arch: str = "") -> Path:
 
 def runs_on_debian_12() -> bool:
     return RELEASE == "bookworm"
+
+
+def copy_compiler(root: Path) -> None:
+    """Makes this machine's GCC the default of the Debian in `root`, whose own GCC is too old."""
+    report = subprocess.run(["g++", "-v"], capture_output=True, text=True, check=True).stderr
+    driver = next(line.partition("=")[2] for line in report.splitlines() if line.startswith("COLLECT_GCC="))
+    program = Path(shutil.which(driver) or driver).resolve()
+    prefix = program.parents[1]
+    if prefix == Path("/usr"):
+        raise unittest.SkipTest("found GCC in /usr, expected a folder of its own that can be copied")
+    shutil.copytree(prefix, root / prefix.relative_to("/"), symlinks=True, dirs_exist_ok=True)
+    for name in ("c++", "g++"):
+        wrapper = root / "usr/local/bin" / name
+        wrapper.parent.mkdir(parents=True, exist_ok=True)
+        wrapper.unlink(missing_ok=True)
+        wrapper.write_text(f'#!/bin/sh\nexec {program} --sysroot=/ "$@"\n')
+        wrapper.chmod(0o755)
+    (root / "etc/ld.so.conf.d").mkdir(parents=True, exist_ok=True)
+    (root / "etc/ld.so.conf.d/00-gcc.conf").write_text(f"{prefix}/lib64\n{prefix}/lib\n")
 
 
 class Debian:

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Both commands of the README in a bare Debian 13, on a copy of the source files that git tracks. The tests run as
-an ordinary user without a network."""
+"""Both commands of the README in a bare Debian 13 with GCC 16, on a copy of the source files that git tracks. The
+tests run as an ordinary user without a network."""
 
 import shutil
 import subprocess
 import unittest
 from pathlib import Path
 
-from debian import ENVIRONMENT, Debian
+from debian import ENVIRONMENT, Debian, copy_compiler
 from fixture import SOURCE, FolderTest, require, require_root_and
 
 # The mounts and all processes end with their namespaces. The network is shared, because the commands install packages.
@@ -20,6 +20,7 @@ mount --rbind /sys "$0/sys"
 chroot "$0" env -C /atoll sh -exc "$1"
 """
 COMMANDS = """
+PATH=/usr/local/bin:$PATH
 tools/quickstart
 build/atoll set greeting hello --region eu -t .atoll-dev/topology.toml
 build/atoll digest --wait 60 -t .atoll-dev/topology.toml
@@ -28,7 +29,7 @@ build/atoll dev down --wipe
 apt-get install -y --no-install-recommends iproute2
 useradd --create-home newcomer
 chown -R newcomer .
-unshare --net sh -ec 'ip link set lo up; runuser -u newcomer tools/test'
+unshare --net sh -ec 'ip link set lo up; runuser -u newcomer env PATH="$PATH" tools/test'
 """
 
 
@@ -47,6 +48,7 @@ def run_in(root: Path, script: str) -> int:
 class Readme(FolderTest):
     def test_quickstart_and_tests_succeed_on_debian_13(self) -> None:
         root = Debian(self.folder / "root", "trixie").root
+        copy_compiler(root)
         copy_source(root / "atoll")
         self.assertEqual(run_in(root, COMMANDS), 0)
 

@@ -1,11 +1,26 @@
 # shellcheck shell=bash
-# These functions find the libraries and licenses that the release archive and the container image bundle. They read
+# These functions find the libraries and licenses that the archive, the image and the Debian packages bundle. They read
 # the Debian system in $sysroot, which is this machine by default, and run none of its programs.
 
 sysroot=""
 triplet="$(dpkg-architecture -qDEB_BUILD_MULTIARCH)"
 declare -A libraries=() # The path of each library within $sysroot, by its soname.
 packages=()
+read -ra compiler <<<"${CXX:-c++}"
+
+# install_runtime FOLDER: copies the compiler's libstdc++, which is newer than Debian's. Its search path would lead to
+# the compiler's folders.
+install_runtime() {
+  install -D -m 644 -s --strip-program="$triplet-strip" "$("${compiler[@]}" -print-file-name=libstdc++.so.6)" -t "$1"
+  patchelf --remove-rpath "$1/libstdc++.so.6"
+}
+
+# Prints the name, the version and the source of that library.
+describe_runtime() {
+  local release
+  release="$("${compiler[@]}" -E -P -x c++ -include version - <<<_GLIBCXX_RELEASE | tail -n 1)"
+  echo "libstdc++ $release https://gcc.gnu.org/releases.html"
+}
 
 query_packages() { dpkg-query --admindir="$sysroot/var/lib/dpkg" "$@"; }
 
@@ -15,11 +30,11 @@ find_libraries() {
   add_libraries $(readelf --dynamic "$@" | sed -n 's/.*(NEEDED).*\[\(.*\)\]$/\1/p')
 }
 
-# add_libraries SONAME...: adds these libraries, and those that they load, to $libraries.
+# add_libraries SONAME...: adds these libraries, and those that they load, to $libraries. It leaves out libstdc++.
 add_libraries() {
   local name path
   for name in "$@"; do
-    [[ ! -v libraries[$name] ]] || continue
+    [[ ! -v libraries[$name] && $name != libstdc++.so.6 ]] || continue
     path=/usr/lib/$triplet/$name
     [[ -e $sysroot$path ]] || path=${path#/usr}
     if [[ ! -e $sysroot$path ]]; then
@@ -45,10 +60,10 @@ find_packages() {
   mapfile -t packages < <(printf '%s\n' "${packages[@]}" | sort -u)
 }
 
-# copy_licenses NOTICES TEXTS: copies the notices of $packages, and the license texts that they cite, to these folders.
+# copy_licenses NOTICES TEXTS: copies the notices of $packages and of libstdc++, and the licenses that they cite.
 copy_licenses() {
   local package
-  for package in "${packages[@]%:*}"; do
+  for package in "${packages[@]%:*}" libstdc++6; do
     install -D -m 644 "$sysroot/usr/share/doc/$package/copyright" "$1/$package/copyright"
   done
   cp -r /usr/share/common-licenses "$2"
