@@ -81,7 +81,8 @@ class Libraries(ClusterTest):
         self.ports = [self.cluster.cluster_port(node) for node in self.cluster.names()]
         if secure:
             self.add_user()
-        self.wait_for_the_map()
+        # A new cluster hands partitions over up to 4 s after its start, and SCAN then returns duplicates.
+        self.wait_for_the_map(seconds=5)
 
     def add_user(self):
         """The user has no administrative permission."""
@@ -98,9 +99,9 @@ class Libraries(ClusterTest):
                 client.call(*self.login)
             return insist(client, *words)
 
-    def wait_for_the_map(self):
-        """Waits until all nodes have given the same map for two seconds, and every node has slots in that map."""
-        maps = collections.deque(maxlen=20 * len(self.ports))
+    def wait_for_the_map(self, seconds=2):
+        """Waits until all nodes have given the same map for `seconds`, and every node has slots in that map."""
+        maps = collections.deque(maxlen=10 * seconds * len(self.ports))
 
         def is_stable():
             maps.extend(self.call(port, "CLUSTER", "SLOTS") for port in self.ports)
