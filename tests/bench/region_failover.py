@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how long applications are without service when their region fails, and checks that they read no old data
 when it returns. The clients are node-redis with its own failover, ioredis behind HAProxy, and the C++ library.
-docs/reference/performance.md explains the method. Needs Node.js 20, npm and Debian's haproxy. One round takes about two
+docs/reference/performance.md explains the method. Needs Node.js 26, npm and Debian's haproxy. One round takes about two
 minutes, and mostly waits. The exit status is 1 if a client misses its target or reads an old value.
 
     tools/build --optimized tests/bench/region_failover_load
@@ -30,7 +30,6 @@ from servers import say, wait_for, write_into
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "cluster"))
 import npm  # noqa: E402
-from applications import FOLDER  # noqa: E402
 from cluster import HTTP_PORT_OFFSET, Cluster, insist, wait_until  # noqa: E402
 from redis_server import unused_port  # noqa: E402
 from resp_client import Client  # noqa: E402
@@ -206,7 +205,7 @@ def main() -> None:
         raise SystemExit("region_failover_load was not found: run `tools/build tests/bench/region_failover_load`")
     results: dict[tuple[str, str], Figures] = {}
     with contextlib.ExitStack() as stack:
-        folder = stack.enter_context(npm.installed(HERE + "/region_failover.mjs", FOLDER + "/package.json"))
+        folder = stack.enter_context(npm.installed(HERE + "/region_failover.mjs"))
         bench = Bench(stack, options.build, folder)
         for _ in range(options.rounds):
             for event, figures in bench.run_round():

@@ -28,8 +28,7 @@ RECENT_REDIS_PY = "redis-py=7.4.0"
 
 
 def node_folder():
-    """The package.json of the programs replaces the one that the other tests share."""
-    return npm.installed(*glob.glob(FOLDER + "/*.mjs"), FOLDER + "/package.json")
+    return npm.installed(*glob.glob(FOLDER + "/*.mjs"))
 
 
 def install_recent_redis_py(folder):
@@ -45,10 +44,9 @@ def installed():
     """Yields the command of each library that this machine can run, by the library's name."""
     with node_folder() as folder:
         python = [sys.executable, FOLDER + "/redis_py.py"]
-        commands = {"ioredis": ["node", folder + "/ioredis.mjs"], "redis-py-debian": python}
-        if int(subprocess.check_output(["node", "-p", "parseInt(process.versions.node)"])) >= 20:
-            commands["node-redis"] = ["node", folder + "/node_redis.mjs"]
-            commands["node-redis-multi"] = ["env", "APP_ONLY_MULTI=1", *commands["node-redis"]]
+        node_redis = ["node", folder + "/node_redis.mjs"]
+        commands = {"ioredis": ["node", folder + "/ioredis.mjs"], "redis-py-debian": python, "node-redis": node_redis,
+                    "node-redis-multi": ["env", "APP_ONLY_MULTI=1", *node_redis]}
         if shutil.which("micromamba"):
             commands["redis-py"] = [*install_recent_redis_py(folder), *python]
         if glob.glob("/usr/lib/php/*/redis.so"):

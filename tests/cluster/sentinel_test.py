@@ -306,9 +306,8 @@ class Libraries(SentinelTest):
     def install_readers(self):
         folder, here = self.enterContext(applications.node_folder()), applications.FOLDER
         python = [sys.executable, here + "/replicas_redis_py.py"]
-        commands = {"redis-py-debian": python, "ioredis": ["node", folder + "/replicas.mjs", "ioredis"]}
-        if int(subprocess.check_output(["node", "-p", "parseInt(process.versions.node)"])) >= 20:
-            commands["node-redis"] = ["node", folder + "/replicas.mjs", "node-redis"]
+        commands = {"redis-py-debian": python, "ioredis": ["node", folder + "/replicas.mjs", "ioredis"],
+                    "node-redis": ["node", folder + "/replicas.mjs", "node-redis"]}
         if shutil.which("micromamba"):
             commands["redis-py"] = [*applications.install_recent_redis_py(folder), *python]
         for library, files in (("predis", "/usr/share/php/Predis"), ("phpredis", "/usr/lib/php/*/redis.so")):

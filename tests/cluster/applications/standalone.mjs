@@ -4,7 +4,6 @@ import { count, nodes } from "./common.mjs";
 
 function connect({ host, port }) {
   const client = new Redis({ host, port, connectTimeout: 1000, socketTimeout: 10000 });
-  client.on("close", () => (client.socketTimeoutTimer = clearTimeout(client.socketTimeoutTimer)));
   client.on("error", (error) => console.error(error.message));
   return (key) => client.incr(key);
 }
