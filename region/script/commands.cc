@@ -46,6 +46,10 @@ bool carries_data(const Command* command, const std::vector<BytesView>& words) {
          (command->flags & (Command::kWrite | Command::kPublishes)) != 0;
 }
 
+bool is_delete(const Command& command) {
+  return BytesView(command.name) == "del" || BytesView(command.name) == "unlink";
+}
+
 // Returns how many random draws with repetition the command requests through a negative count.
 size_t repetitions(const Command& command, const std::vector<BytesView>& words) {
   if (!command.has(Command::kHasCount) || command.has(Command::kWrite) || words.size() < 3) return 0;
@@ -151,18 +155,18 @@ std::optional<resp::Failure> Commands::why_not_keys(const Run& run, const Comman
   return scope.why_forbidden(command, keys, database);
 }
 
-Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
+Bytes Commands::call(Run& run, const std::vector<BytesView>& words, bool is_tried) {
   resp::Output out;
   command_ = resp::find_command(words.front());
   check_ = {};
   run_command(run, words, out);
-  if (!run.budget.is_spent()) end_if_refused(run, words, out);
+  if (!run.budget.is_spent()) end_if_refused(run, words, out, is_tried);
   return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
 }
 
 // A script for Redis does not expect a refusal, and might go on to delete what it has failed to copy.
-void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words,
-                              const resp::Output& reply) const {
+void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words, const resp::Output& reply,
+                              bool is_tried) const {
   const std::optional<Error> refusal = check_.refusal_in(reply);
   if (!refusal) return;
   // Redis, too, checks the user's permissions while a script runs.
@@ -170,6 +174,9 @@ void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words,
     return;
   run.refusal = general_code(refusal->code);
   if (!carries_data(command_, words)) return;
+  // Scripts for Redis Cluster try to delete a key, and leave it to their client if it is in another slot.
+  if (is_tried && !run.wanted && reply.outcome().code == resp::ErrorCode::cross_slot && is_delete(*command_))
+    return;
   run.fatal_error = resp::Failure(reply).text;
   run.budget.spend_all();
 }

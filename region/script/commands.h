@@ -25,7 +25,8 @@ class Commands {
   const pubsub::Audience& audience() const { return node_.audience; }
   void begin(const Run& run);
   // Returns the reply or error in the run's protocol. The result is meaningless once the budget is spent.
-  Bytes call(Run& run, const std::vector<BytesView>& words);
+  // `is_tried` says that the script has written pcall(redis.call, ...), and so expects this command to fail.
+  Bytes call(Run& run, const std::vector<BytesView>& words, bool is_tried);
   // Returns why the script may not call this command, or nothing if the call is allowed.
   std::optional<resp::Failure> why_not(const Run& run, const std::vector<BytesView>& words) const;
 
@@ -41,7 +42,8 @@ class Commands {
                                             const std::vector<BytesView>& words) const;
   bool begins_elsewhere(const Run& run, const std::vector<BytesView>& keys) const;
   void run_command(Run& run, const std::vector<BytesView>& words, resp::Output& out);
-  void end_if_refused(Run& run, const std::vector<BytesView>& words, const resp::Output& reply) const;
+  void end_if_refused(Run& run, const std::vector<BytesView>& words, const resp::Output& reply,
+                      bool is_tried) const;
   void publish(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                resp::Output& out) const;
   void run_on_keys(Run& run, const resp::Command& command, const std::vector<BytesView>& words,

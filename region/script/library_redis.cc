@@ -36,14 +36,14 @@ struct CommandWords {
 };
 
 // Pushes the reply. True: it is an error.
-bool give_command(lua_State* lua) {
+bool give_command(lua_State* lua, bool is_tried) {
   const CommandWords words(lua);
   if (words.fault != nullptr) {
     push_tagged(lua, "err", words.fault);
     return true;
   }
   Run& run = run_of(lua);
-  const Bytes reply = run.commands.call(run, words.all);
+  const Bytes reply = run.commands.call(run, words.all, is_tried);
   spend(lua, 0);
   lua_settop(lua, 0);  // The arguments may fill the whole stack.
   BytesView rest = reply;
@@ -51,10 +51,17 @@ bool give_command(lua_State* lua) {
   return reply.starts_with('-');
 }
 
-int call_or_raise(lua_State* lua) { return give_command(lua) ? lua_error(lua) : 1; }
+// Returns whether pcall() or xpcall() has called the running function itself, and not through Lua code.
+bool is_called_by_pcall(lua_State* lua) {
+  lua_Debug caller;
+  return run_of(lua).protected_calls > 0 && lua_getstack(lua, 1, &caller) != 0 &&
+         lua_getinfo(lua, "S", &caller) != 0 && BytesView(caller.what) == "C";
+}
+
+int call_or_raise(lua_State* lua) { return give_command(lua, is_called_by_pcall(lua)) ? lua_error(lua) : 1; }
 
 int call_or_tell(lua_State* lua) {
-  give_command(lua);
+  give_command(lua, false);
   run_of(lua).refusal.reset();  // A refusal that the script may not handle has ended it by now.
   return 1;
 }

@@ -58,6 +58,24 @@ TEST_CASE("script groups: keys share a tag, a script uses them all and no others
   CHECK_THAT(at.eval("call('GET', '{t}' .. string.rep('x', 70000))", {"t"}), StartsWith("-TOOLARGE "));
 }
 
+TEST_CASE("script groups: a script tries to delete a key of another group, it can handle the refusal",
+          "[region]") {
+  ScriptGroups at("0");
+  at.say({"SET", "other", "1"});
+  const auto after_write = [&](const Bytes& text) { return at.eval("call('INCR', KEYS[1]) " + text, {"n"}); };
+  for (const Bytes command : {"DEL", "UNLINK"})
+    CHECK_THAT(after_write("local ok, why = pcall(call, '" + command + "', 'other') return ok or why"),
+               Catch::Matches("\\$[0-9]+\r\nCROSSSLOT .*\r\n"));
+  for (const Bytes text :
+       {"pcall(call, 'GET', 'other')", "pcall(call, 'SET', 'other', 2)",
+        "pcall(function() call('DEL', 'other') end)", "pcall(function() return call('DEL', 'other') end)",
+        "pcall(redis.pcall, 'DEL', 'other')"})
+    CHECK_THAT(after_write(text), StartsWith("-CROSSSLOT "));
+  CHECK(at.say({"MGET", "n", "other"}) == "*2\r\n$1\r\n2\r\n$1\r\n1\r\n");
+  // A first key still moves the script to its group.
+  CHECK(at.eval("return select(2, pcall(call, 'DEL', 'other'))", {"n"}) == ":1\r\n");
+}
+
 TEST_CASE("script groups: a script names several groups and uses one, it runs once and in order",
           "[region]") {
   ScriptGroups at("0");
