@@ -418,7 +418,8 @@ TEST_CASE("feed: a fold leaves out an update that an incomplete page has shown, 
   CHECK(follower.read(rebuilt).reset == (is_lost ? ResetCause::synced : ResetCause::none));
 }
 
-TEST_CASE("feed: a replica without a timestamp fills a block with a fold, the block stays for its hour") {
+TEST_CASE("feed: a replica without a timestamp fills a block, the block stays for its hour") {
+  const bool has_folds = GENERATE(true, false);
   Site site(1, 1'000, 1, 0);
   site.node.now.wall_ms = kBeginMs;
   while (!site.own().changes.has_stored_blocks()) {
@@ -427,7 +428,7 @@ TEST_CASE("feed: a replica without a timestamp fills a block with a fold, the bl
     crdt::Delta delta;
     delta.key = Key("s");
     delta.dots.insert({site.node.actor(), 1});
-    delta.fold = std::make_shared<const crdt::Fold>(std::move(fold));
+    if (has_folds) delta.fold = std::make_shared<const crdt::Fold>(std::move(fold));
     site.merge(crdt::encode(delta));
   }
   site.upkeep.tick();

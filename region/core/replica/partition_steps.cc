@@ -56,10 +56,9 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
   if (!in_steps && delta.omitted > 0 && !crdt::has_packed_items(encoded))
     return merge_rows(crdt::decode_update(encoded).value(), {}, fresh, batch);
   if (changes.is_on()) {
-    // A replica that a sync has filled can merge a fold before it has any timestamp. A block without a time
+    // A replica that a sync has filled can merge updates before it has any timestamp. A block without a time
     // would be trimmed at once.
-    const crdt::Hlc stamp =
-        delta.fold && stamp_.wall_ms() == 0 ? crdt::Hlc::from_wall(node_.data_time_ms()) : stamp_;
+    const crdt::Hlc stamp = stamp_.wall_ms() == 0 ? crdt::Hlc::from_wall(node_.data_time_ms()) : stamp_;
     // All replicas name the same rows, whether or not they hold the update as an outline.
     if (delta.omitted > 0 && delta.rows() <= kNamedRowsMax)
       changes.add_before_merge(crdt::decode_update(encoded).value(), stamp);
