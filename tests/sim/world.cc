@@ -258,6 +258,10 @@ void World::wipe(uint32_t i) {
   if (revision_->number > 0 && revision_->file.find(node(i)) != nullptr) {
     give_topology(i, without_empty_places(revision_->file));
     machines_[i].joins = true;
+    // If no disk knows of any applied file, the node's message asks people to apply the file again.
+    const auto knows_one = [](const Machine& other) { return other.revision && other.revision->number > 0; };
+    if (std::ranges::none_of(machines_, knows_one))
+      at(now_ + Duration::millis(20), [this] { apply_again(); });
   }
   if (options_.keep_facts) facts_.forget(i);
 }
