@@ -46,8 +46,13 @@ bool carries_data(const Command* command, const std::vector<BytesView>& words) {
          (command->flags & (Command::kWrite | Command::kPublishes)) != 0;
 }
 
-bool is_delete(const Command& command) {
-  return BytesView(command.name) == "del" || BytesView(command.name) == "unlink";
+// Redis never refuses a declared key while a script runs, so no script is prepared for that.
+bool deletes_undeclared_key(const region::Request& script, const Command& command,
+                            const std::vector<BytesView>& words) {
+  const BytesView name = command.name;
+  const auto is_deleted = [&](const region::DeclaredKey& one) { return one.key.bytes() == words[1]; };
+  return (name == "del" || name == "unlink") && words.size() == 2 &&
+         std::ranges::none_of(region::declared_keys_of(script), is_deleted);
 }
 
 // Returns how many random draws with repetition the command requests through a negative count.
@@ -172,11 +177,12 @@ void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words, con
   // Redis, too, checks the user's permissions while a script runs.
   if (refusal->code == Errc::forbidden && !region::KeyRights(region::key_rights_of(run.script)).is_confined())
     return;
+  // Scripts for Redis Cluster try to delete a key, and leave it to their client if it is in another slot.
+  if (is_tried && !run.wanted && reply.outcome().code == resp::ErrorCode::cross_slot &&
+      session_.database == run.script.key.database() && deletes_undeclared_key(run.script, *command_, words))
+    return;
   run.refusal = general_code(refusal->code);
   if (!carries_data(command_, words)) return;
-  // Scripts for Redis Cluster try to delete a key, and leave it to their client if it is in another slot.
-  if (is_tried && !run.wanted && reply.outcome().code == resp::ErrorCode::cross_slot && is_delete(*command_))
-    return;
   run.fatal_error = resp::Failure(reply).text;
   run.budget.spend_all();
 }

@@ -157,7 +157,9 @@ bool call_protected(lua_State* lua, int kept) {
   if (nested == kProtectedCallsMax) fail_unlike_redis(lua, "too many nested calls of pcall");
   ++nested;
   const uint64_t nesting = current_meter->nesting;
+  run_of(lua).is_command_tried = is_redis_call(lua, kept + 1);
   const bool ended_well = lua_pcall(lua, lua_gettop(lua) - kept - 1, LUA_MULTRET, 0) == 0;
+  run_of(lua).is_command_tried = false;
   --nested;
   spend(lua, ended_well ? kCallSteps : steps_of_error(nesting));
   luaL_checkstack(lua, 3, "too many results");

@@ -25,6 +25,9 @@ void open_msgpack(lua_State* lua);
 void open_bit(lua_State* lua);
 void open_struct(lua_State* lua);
 
+// Returns whether the value at `index` is the function redis.call.
+bool is_redis_call(lua_State* lua, int index);
+
 // The number of entries of the table, and its highest key if all are whole numbers from 1 on.
 struct Shape {
   size_t entries = 0;

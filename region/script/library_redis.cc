@@ -1,5 +1,7 @@
 // The library `redis`: commands, and the helpers that scripts written for Redis expect.
 
+#include <utility>
+
 #include "region/resp/protocol/script_digest.h"
 #include "region/script/commands.h"
 #include "region/script/libraries.h"
@@ -51,14 +53,9 @@ bool give_command(lua_State* lua, bool is_tried) {
   return reply.starts_with('-');
 }
 
-// Returns whether pcall() or xpcall() has called the running function itself, and not through Lua code.
-bool is_called_by_pcall(lua_State* lua) {
-  lua_Debug caller;
-  return run_of(lua).protected_calls > 0 && lua_getstack(lua, 1, &caller) != 0 &&
-         lua_getinfo(lua, "S", &caller) != 0 && BytesView(caller.what) == "C";
+int call_or_raise(lua_State* lua) {
+  return give_command(lua, std::exchange(run_of(lua).is_command_tried, false)) ? lua_error(lua) : 1;
 }
-
-int call_or_raise(lua_State* lua) { return give_command(lua, is_called_by_pcall(lua)) ? lua_error(lua) : 1; }
 
 int call_or_tell(lua_State* lua) {
   give_command(lua, false);
@@ -128,6 +125,8 @@ int say_yes(lua_State* lua) {
 }
 
 }  // namespace
+
+bool is_redis_call(lua_State* lua, int index) { return lua_tocfunction(lua, index) == call_or_raise; }
 
 void open_redis(lua_State* lua) {
   // Nothing of a script reaches the node's log: clients could fill it, or forge its lines.

@@ -23,6 +23,7 @@ struct Run {
   resp::Protocol protocol = resp::Protocol::resp2;  // of the replies to redis.call()
   int error_line = 0;
   int protected_calls = 0;                     // that are under way
+  bool is_command_tried = false;               // pcall() is about to call redis.call directly.
   std::vector<pubsub::Message> messages = {};  // that the script has published
   size_t message_bytes = 0;
   std::unique_ptr<pubsub::UndeclaredReads> undeclared_reads = {};

@@ -69,8 +69,15 @@ TEST_CASE("script groups: a script tries to delete a key of another group, it ca
   for (const Bytes text :
        {"pcall(call, 'GET', 'other')", "pcall(call, 'SET', 'other', 2)",
         "pcall(function() call('DEL', 'other') end)", "pcall(function() return call('DEL', 'other') end)",
-        "pcall(redis.pcall, 'DEL', 'other')"})
+        "pcall(redis.pcall, 'DEL', 'other')", "pcall(call, 'DEL', KEYS[1], 'other')",
+        "pcall(table.sort, {'other', 'DEL'}, call)", "call('SELECT', 2) pcall(call, 'DEL', 'other')"})
     CHECK_THAT(after_write(text), StartsWith("-CROSSSLOT "));
+  CHECK_THAT(at.eval("call('INCR', KEYS[1]) pcall(call, 'DEL', KEYS[2])", {"n", "other"}),
+             StartsWith("-CROSSSLOT "));
+  CHECK_THAT(at.exec(at.client,
+                     {{"EVAL", "redis.call('GET', KEYS[1]) pcall(redis.call, 'DEL', 'other') error('own')",
+                       "1", "n"}}),
+             StartsWith("*1\r\n-ERR "));
   CHECK(at.say({"MGET", "n", "other"}) == "*2\r\n$1\r\n2\r\n$1\r\n1\r\n");
   // A first key still moves the script to its group.
   CHECK(at.eval("return select(2, pcall(call, 'DEL', 'other'))", {"n"}) == ":1\r\n");
