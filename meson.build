@@ -12,7 +12,8 @@ standard = '-std=c++23'
 add_project_arguments(standard, language: 'cpp')
 if not meson.get_compiler('cpp').compiles('#include <version>\nstatic_assert(_GLIBCXX_RELEASE >= 16);', args: standard)
   error('found the compiler @0@ @1@ without the C++ library of GCC 16; '.format(meson.get_compiler('cpp').get_id(),
-    meson.get_compiler('cpp').version()) + 'set CXX to GCC 16 or later, or to a Clang that uses its library')
+    meson.get_compiler('cpp').version()) + 'install GCC 16 as docs/operations/install.md describes, and remove the ' +
+    'build folder, which keeps its first compiler')
 endif
 
 quick = get_option('profile') == 'quick'

@@ -11,8 +11,8 @@ import tempfile
 from cluster import SKIPPED
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-INSTALL = ["npm", "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund", "--fetch-retries=1",
-           "--fetch-retry-mintimeout=1000"]
+INSTALL = ["npm", "install", "--engine-strict", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund",
+           "--fetch-retries=1", "--fetch-retry-mintimeout=1000"]
 UNREACHABLE = re.compile(r"ENOTFOUND|EAI_\w+|ECONN\w+|ENET\w+|EHOST\w+|\w*TIMEDOUT|\w*TIMEOUT")
 
 
@@ -26,7 +26,7 @@ def installed(*programs):
     """Yields a folder with the libraries and copies of `programs`. The test is skipped where npm is missing or reaches
     no registry, and fails on any other complaint of npm."""
     if shutil.which("npm") is None:
-        skip("found no npm, expected it; apt-get install npm installs it")
+        skip("found no npm, expected that of Node.js 26")
     with tempfile.TemporaryDirectory(prefix="atoll-node-") as folder:
         for name in ("package.json", *programs):
             shutil.copy(os.path.join(HERE, name), folder)

@@ -53,7 +53,7 @@ def build_release(commit, *options):
         subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
         # The releases were written for Debian's own GCC.
         subprocess.run(["meson", "setup", build, source, "-Dbatch=true", "-Dtests=false", *options], check=True,
-                       env={"CXX": "/usr/bin/g++", **os.environ})
+                       env={**os.environ, "CXX": "/usr/bin/g++"})
     subprocess.run(["ninja", "-C", build, "atoll", "atolld"], check=True)
     return os.path.join(build, "atoll")
 
