@@ -194,13 +194,19 @@ void resume_for_new_region(uint64_t seed, uint32_t restarted) {
 }
 
 // The new region's other replicas are empty, and a pull from them must not replace the stored chunks.
-void resume_in_region_of_three(uint64_t seed) {
+// While the sender is silent, the resumed pull must not give way to such a pull either.
+void resume_in_region_of_three(uint64_t seed, Duration silence) {
   RepairStage s(RepairStage::with_new_region(seed, 2, 3));
   s.fill();
   s.receiver = s.world.machine(s.world.ring(1).replicas(PartitionId{}).front());
   s.add_region();
   s.write_until_synced(RepairStage::kBytes * 6 / 10);
+  s.loses = [&](uint32_t to, BytesView frame) {
+    return to < 3 && testing::has(frame, region::MessageType::pull);
+  };
   s.restart(s.receiver);
+  s.world.run_for(silence);
+  s.loses = {};
   s.write_until([&] { return s.votes(); }, "the region does not open");
   s.expect_synced_once();
   s.expect_all_values();
@@ -398,21 +404,23 @@ void report_repair(uint64_t seed) {
 }  // namespace
 
 std::map<std::string, void (*)(uint64_t), std::less<>> repair_scripts() {
-  return {{"repair: under writes", replace_disk_under_writes},
-          {"repair: second pull", pull_again_from_backlog},
-          {"repair: refresh", refresh_while_recovering},
-          {"repair: sender restarts", [](uint64_t seed) { resume_for_new_region(seed, 0); }},
-          {"repair: receiver restarts", [](uint64_t seed) { resume_for_new_region(seed, 1); }},
-          {"repair: region of three", resume_in_region_of_three},
-          {"repair: third region", resume_beside_third_region},
-          {"repair: removed sender", resume_after_removed_sender},
-          {"repair: every chunk", resume_at_every_chunk},
-          {"repair: trimmed contexts", resume_after_trimmed_contexts},
-          {"repair: first sender lacks a row", [](uint64_t seed) { resume_beside_lost_row(seed, true); }},
-          {"repair: next sender lacks a row", [](uint64_t seed) { resume_beside_lost_row(seed, false); }},
-          {"repair: gap", withhold_stream_in_gap},
-          {"repair: needed follower", stream_to_needed_follower},
-          {"repair: report", report_repair}};
+  return {
+      {"repair: under writes", replace_disk_under_writes},
+      {"repair: second pull", pull_again_from_backlog},
+      {"repair: refresh", refresh_while_recovering},
+      {"repair: sender restarts", [](uint64_t seed) { resume_for_new_region(seed, 0); }},
+      {"repair: receiver restarts", [](uint64_t seed) { resume_for_new_region(seed, 1); }},
+      {"repair: region of three", [](uint64_t seed) { resume_in_region_of_three(seed, {}); }},
+      {"repair: silent sender", [](uint64_t seed) { resume_in_region_of_three(seed, Duration::seconds(5)); }},
+      {"repair: third region", resume_beside_third_region},
+      {"repair: removed sender", resume_after_removed_sender},
+      {"repair: every chunk", resume_at_every_chunk},
+      {"repair: trimmed contexts", resume_after_trimmed_contexts},
+      {"repair: first sender lacks a row", [](uint64_t seed) { resume_beside_lost_row(seed, true); }},
+      {"repair: next sender lacks a row", [](uint64_t seed) { resume_beside_lost_row(seed, false); }},
+      {"repair: gap", withhold_stream_in_gap},
+      {"repair: needed follower", stream_to_needed_follower},
+      {"repair: report", report_repair}};
 }
 
 }  // namespace atolldb::sim

@@ -126,9 +126,15 @@ void Exchanges::start_next() {
 // be silent for long if its disk is full, if it is about to merge a sync itself, or if it waits for its
 // region to commit. A pull from another region yields to a local pull even if chunks have arrived.
 bool Exchanges::gives_way(PartitionId partition, const Running& running, bool silent) const {
+  // If the other pull cannot start, this pull would begin again at each tick, before any answer has arrived.
+  const auto paused = paused_.find(partition);
+  const auto may_start = [&](const Wanted& w) {
+    return paused == paused_.end() || canary("resumption_gives_way_in_vain") ||
+           !yields_to_paused(node_, wake_(partition)->staging, w.from, paused->second);
+  };
   const auto waits = [&](auto&& which) {
     return std::any_of(queue_.begin(), queue_.end(), [&](const Wanted& w) {
-      return w.partition == partition && node_.peers.up(w.from) && which(w);
+      return w.partition == partition && node_.peers.up(w.from) && which(w) && may_start(w);
     });
   };
   // If the sender in this region has not answered either, its pull and the remote pull take turns.
