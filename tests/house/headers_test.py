@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Every header compiles alone: whoever includes it needs nothing before it. sources_test.py shows that of those which
 their own source includes first; the others are compiled here if the change at hand touches them or their source
-(tree.touched_files), and with --all or without git in any case."""
+(tree.touched_files), up to FILES_MAX of them, and with --all or without git in any case."""
 
 import concurrent.futures
 import os
@@ -15,6 +15,8 @@ import built_test
 import tree
 
 SECONDS_MAX = 240
+# Each file takes seconds, so only the most recently edited files of a large change are compiled.
+FILES_MAX = 60
 # As in meson.build.
 FLAGS = ["-std=c++23", "-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wno-missing-field-initializers", "-Werror",
          "-DMSGPACK_NO_BOOST", '-DATOLL_VERSION="0"']
@@ -61,10 +63,12 @@ def files_to_read(root, suffix):
     if "--all" in sys.argv:
         return paths
     try:
-        touched = {os.path.splitext(path)[0] for path in tree.touched_files(root, tree.CODE)}
+        touched = tree.latest_first(root, tree.touched_files(root, tree.CODE))
     except tree.Skip:
         return paths
-    return [path for path in paths if path.removesuffix(suffix) in touched]
+    existing = set(paths)
+    wanted = dict.fromkeys(os.path.splitext(path)[0] + suffix for path in touched)
+    return [path for path in wanted if path in existing][:FILES_MAX]
 
 
 def check(root):

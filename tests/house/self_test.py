@@ -367,6 +367,17 @@ class NewFiles(HouseTest):
         for old, new in (({"old": ""}, wrong), (wrong, {"crdt/a.cc": ""})):
             self.assertEqual(len(self.findings_of(headers_test.check, old, new)), 1)
 
+    def test_a_large_change_has_only_its_latest_files_compiled(self):
+        def edit_and_choose(root):
+            for name in ("b", "c", "a"):
+                with open(os.path.join(root, name + ".cc"), "w", encoding="utf-8") as file:
+                    file.write("int {};\n".format(name))
+                git(root, "add", ".")
+                git(root, "commit", "-m", name)
+            with unittest.mock.patch.object(headers_test, "FILES_MAX", 2):
+                return headers_test.files_to_read(root, ".cc")
+        self.assertEqual(self.findings_of(edit_and_choose, {"old": ""}, {}), ["a.cc", "c.cc"])
+
     def test_python(self):
         def refused(path, text, part):
             self.assertEqual(self.findings_of(python_test.check, {path: text}, {"new": ""}), [])

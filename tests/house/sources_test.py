@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Every source file compiles alone. Unity files and precompiled headers hide a missing include, which then breaks
 the builds that have neither. This check reads the sources that the change at hand touches, or whose header it touches
-(tree.touched_files). With --all, or without git, it reads every source."""
+(headers_test.files_to_read). With --all, or without git, it reads every source."""
 
 import concurrent.futures
 import os

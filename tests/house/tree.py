@@ -122,6 +122,14 @@ def touched_files(root: str, suffixes: tuple[str, ...]) -> list[str]:
     return sorted(path for path in {*edited, *untracked}.intersection(files(root, suffixes)) if not only_moved(path))
 
 
+def latest_first(root: str, paths: list[str]) -> list[str]:
+    """Sorts files of the change at hand by their last edit. Uncommitted files come first."""
+    edited = git(root, "log", "--relative", "--name-only", "--format=", "-z", base_of_change(root) + "..HEAD")
+    uncommitted = git(root, "diff", "--relative", "--name-only", "-z", "HEAD")
+    ranks = {path: rank for rank, path in enumerate(dict.fromkeys(uncommitted + edited))}
+    return sorted(paths, key=lambda path: ranks.get(path, -1))
+
+
 def read_lines(root, path):
     with open(os.path.join(root, path), encoding="utf-8", errors="replace", newline="") as file:
         return file.read().split("\n")
