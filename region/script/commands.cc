@@ -49,9 +49,8 @@ bool carries_data(const Command* command, const std::vector<BytesView>& words) {
 // Redis never refuses a declared key while a script runs, so no script is prepared for that.
 bool deletes_undeclared_key(const region::Request& script, const Command& command,
                             const std::vector<BytesView>& words) {
-  const BytesView name = command.name;
   const auto is_deleted = [&](const region::DeclaredKey& one) { return one.key.bytes() == words[1]; };
-  return (name == "del" || name == "unlink") && words.size() == 2 &&
+  return command.has(Command::kEachKey) && command.has(Command::kClears) && words.size() == 2 &&
          std::ranges::none_of(region::declared_keys_of(script), is_deleted);
 }
 
