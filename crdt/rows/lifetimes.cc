@@ -398,6 +398,9 @@ bool Lifetimes::strip(const RowName& name, Row& row, const DotSet& clock) {
     Live& l = row.live[i];
     const Expiry expiry = expiries.empty() ? expiry_of(name.tag, row, l) : expiries[i];
     changed = changed || l.field_until_ms != expiry.of_field_ms;
+    // Siblings can give each other an expiry time without any timer, and no merge may store that time. Items
+    // are exempt, because no merge takes their stripped rows over, and walks would encode each item again.
+    changed = changed || (l.until_ms != expiry.of_key_ms && !is_item(name.tag));
     l.until_ms = expiry.of_key_ms;
     if (!l.is_field_timer) l.field_until_ms = expiry.of_field_ms;
     if (l.earlier.empty()) continue;

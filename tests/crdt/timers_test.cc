@@ -12,7 +12,7 @@ using namespace atolldb::crdt;
 
 namespace {
 
-constexpr uint64_t kOldDeadline = 5'000;
+constexpr uint64_t kOldDeadline = 5'000, kLaterDeadline = 900'000;
 
 // A site whose writes are completed as a coordinator completes them.
 struct TimedSite : Site {
@@ -26,6 +26,13 @@ struct TimedSite : Site {
   Mutation overwrite(BytesView value) {
     return complete(strings::set(replica, "k", value, dot(), hlc()), kNever);
   }
+  Mutation overwrite_keeping_ttl(BytesView value) {
+    const Dot own = dot();
+    Result<Mutation> found = strings::set(replica, "k", value, own, Hlc::from_wall(1'000 + own.counter));
+    crdt::date(replica, found->update(), std::nullopt, false);
+    crdt::mark_kept_ttl(replica, found->update());
+    return run(std::move(found));
+  }
   Mutation remove() { return complete(replica.del("k", dot(), hlc()), std::nullopt); }
   Mutation increment() { return complete(counters::add(replica, "k", 1, dot(), hlc()), std::nullopt); }
   Mutation insert(BytesView member) {
@@ -35,6 +42,22 @@ struct TimedSite : Site {
     replica.set_time(kOldDeadline + 1);
     return get("k");
   }
+};
+
+// The key has two siblings and no timer. The sibling of `us` extends the TTL of the sibling of `eu`.
+struct ExtendedSibling {
+  ExtendedSibling() {
+    us.take(eu.complete(strings::set(eu.replica, "k", "first", eu.dot(), eu.hlc()), kOldDeadline));
+    shorter = eu.overwrite_keeping_ttl("shorter");
+    eu.take(us.run(crdt::set_deadline(us.replica, "k", kLaterDeadline, us.dot(), Hlc::from_wall(1'000))));
+    eu.take(us.overwrite_keeping_ttl("longer"));
+    const Inspection found = crdt::inspect(eu.replica, "k", 0);
+    REQUIRE(found.siblings.size() == 2);
+    REQUIRE(found.timers.empty());
+  }
+
+  TimedSite eu{1}, us{2};
+  Mutation shorter;  // `us` has not received this update.
 };
 
 }  // namespace
@@ -147,4 +170,42 @@ TEST_CASE("timers: an update of a dead node survives elsewhere, its delete holds
   eu.replica.strip_retired(100);
   eu.take(late);
   CHECK(eu.siblings("k").empty());
+}
+
+TEST_CASE_METHOD(ExtendedSibling, "timers: a delete arrives while a write is pending, no extension is stored",
+                 "[crdt][G3]") {
+  // A pending write has read the key, and is merged only when it is committed.
+  REQUIRE(strings::set(eu.replica, "k", "pending", {eu.actor, eu.counter + 1}, eu.hlc()));
+  eu.take(us.remove());
+  us.take(shorter);
+  CHECK(eu.replica.digest() == us.replica.digest());
+  CHECK(eu.after_deadline() == us.after_deadline());
+}
+
+TEST_CASE_METHOD(ExtendedSibling,
+                 "timers: a context arrives while a write is pending, the digest stays right", "[crdt][G3]") {
+  TimedSite ap(3);
+  const Mutation early = ap.set("other", "x");
+  us.take(early);
+  // This update changes only the context that the row retains, because it has seen no sibling.
+  Delta seen_ahead = KeyRows(ap.replica, "k").begin_delta(ap.dot());
+  seen_ahead.contexts.push_back(ap.replica.clock());
+  seen_ahead.parts.push_back({.name = string_row(), .context = 0});
+  REQUIRE(strings::set(eu.replica, "k", "pending", {eu.actor, eu.counter + 1}, eu.hlc()));
+  for (TimedSite* site : {&eu, &us}) site->replica.apply(seen_ahead);
+  eu.take(early);
+  us.take(shorter);
+  us.take(eu.overwrite("pending"));
+  CHECK(eu.replica.digest() == us.replica.digest());
+}
+
+TEST_CASE_METHOD(ExtendedSibling, "timers: a SET with a context keeps a sibling, no extension is stored",
+                 "[crdt][G3]") {
+  us.take(shorter);
+  NamedContext longer = eu.named("k");
+  std::erase_if(longer.dots, [this](const auto& one) { return one.dot.actor == eu.actor; });
+  const Dot dot = eu.dot();
+  us.take(
+      eu.complete(strings::set_with_context(eu.replica, "k", "new", longer, dot, eu.hlc()), kNever, true));
+  CHECK(eu.replica.digest() == us.replica.digest());
 }
