@@ -185,14 +185,20 @@ Result<Revision> next_revision_with(const Revision& now, const Topology& file, c
   auto stepped = step_regions(next, std::move(*placed), dead);
   if (!stepped) return stepped.error();
   next.file = std::move(*stepped);
-  if (regions_that_move(now.ring_file(), next.ring_file()).empty()) {
+  const auto comes_or_goes = [](const RegionState& state) { return state.left_in == 0; };
+  const bool changes_regions = present_regions(next.file) != present_regions(now.file) ||
+                               std::ranges::any_of(now.regions, comes_or_goes);
+  // A removed node without partitions still forwards requests. It stays in `other` during a change that moves
+  // nothing, so that its peers answer those requests. A change that is under way serves the same purpose.
+  const bool dismisses_nodes = !next.moves() && !changes_regions &&
+                               std::ranges::none_of(next.regions, comes_or_goes) &&
+                               !removed_nodes(now.file, next.file).empty();
+  if (!dismisses_nodes && regions_that_move(now.ring_file(), next.ring_file()).empty()) {
     note_left(now, next);
     return next;
   }
   // step_regions() has compared only the files, whose rings include the nodes that are out.
-  const auto comes_or_goes = [](const RegionState& state) { return state.left_in == 0; };
-  if (present_regions(next.file) != present_regions(now.file) ||
-      std::ranges::any_of(now.regions, comes_or_goes))
+  if (changes_regions)
     return refuse(
         "a ring cannot change while a region is being added or removed: `atoll topology apply --resume` "
         "completes the change of regions");

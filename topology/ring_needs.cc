@@ -80,4 +80,11 @@ std::vector<RegionId> regions_that_move(const Topology& from, const Topology& to
   return regions;
 }
 
+std::vector<NodeNumber> removed_nodes(const Topology& from, const Topology& to) {
+  std::vector<NodeNumber> nodes;
+  for (const Node& node : from.nodes)
+    if (has_region(to, node.region) && to.find(node.number) == nullptr) nodes.push_back(node.number);
+  return nodes;
+}
+
 }  // namespace atolldb::topology

@@ -34,4 +34,7 @@ MissingVoters find_missing_voters(const Topology& from, const Topology& to, Regi
 // Returns the regions of both topologies in which some partition has other replicas or other quorums.
 std::vector<RegionId> regions_that_move(const Topology& from, const Topology& to);
 
+// Returns the nodes of `from` that `to` lacks, although `to` has their region.
+std::vector<NodeNumber> removed_nodes(const Topology& from, const Topology& to);
+
 }  // namespace atolldb::topology

@@ -5,6 +5,7 @@
 // answer.
 
 #include <algorithm>
+#include <cstdint>
 #include <utility>
 
 #include "region/core/state/node_state.h"
@@ -23,7 +24,9 @@ class Departures {
     };
     if (std::ranges::none_of(state_.peers.all(), takes_requests)) return false;
     const auto gives_notice = [](const auto& peer) { return peer.second.up && peer.second.gives_notice; };
-    if (std::exchange(arrived_, arrived) != arrived || std::ranges::any_of(state_.peers.all(), gives_notice))
+    const std::pair progress(state_.revision.number, arrived);
+    if (std::exchange(progress_, progress) != progress ||
+        std::ranges::any_of(state_.peers.all(), gives_notice))
       since_ = state_.now.monotonic;
     return state_.now.monotonic - since_ < kWithin;
   }
@@ -32,7 +35,7 @@ class Departures {
   static constexpr Duration kWithin = Duration::seconds(10);
 
   const region::NodeState& state_;
-  size_t arrived_ = 0;
+  std::pair<uint64_t, size_t> progress_;  // the last call's revision number, and its number of partitions
   Instant since_;
 };
 

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """A region with five nodes replaces a dead node's replicas by itself, and operators take nodes out and hold them."""
 
+import contextlib
 import json
 import os
 import re
 import subprocess
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, ClusterTest, long_only, main, wait_until
 from resp_client import Client, Error
@@ -118,6 +120,25 @@ class Operators(Healing):
             self.assertEqual(json.loads(self.node("in", "eu-4", "--json").stdout)["out"], [])
             self.wait_for_ring([], self.cluster.names())
             self.assertNotRegex(self.status_text(), "held|out of the ring")
+
+    def test_a_node_that_is_out_is_removed_and_answers_every_command_until_it_closes_the_connection(self):
+        with Cluster(regions="eu", nodes=5, partitions=8) as self.cluster:
+            wait_until("all nodes know the format", lambda: self.cluster.status("eu-1")["data_format"] >= 6)
+            self.node("out", "eu-4", "eu-5")
+            self.cluster.kill("eu-5")
+            self.node("remove", "eu-5", "--dead", "--yes")
+            self.assertFalse(self.cluster.status("eu-1")["file_moves"])
+
+            with ThreadPoolExecutor() as pool, Client(self.cluster.port("eu-4")) as client:
+                acknowledged = client.call("INCR", "a")
+                removal = pool.submit(self.node, "remove", "eu-4", "--yes")
+                with contextlib.suppress(ConnectionError, EOFError):
+                    while True:
+                        self.assertEqual(client.call("INCR", "a"), acknowledged + 1)
+                        acknowledged += 1
+                self.assertIn("no longer has eu-4", removal.result().stdout)
+            self.assertEqual(self.cluster.atoll("get", "a"), str(acknowledged))
+            self.wait_for_ring([], ["eu-1", "eu-2", "eu-3"])
 
     def change_quorums(self):
         shown = self.cluster.run("topology", "show", "-t", self.cluster.topology).stdout

@@ -61,6 +61,14 @@ TEST_CASE("departures: node that leaves gives a long notice, awaited for all of 
   CHECK(rig.departures.keep_waiting(5));
 }
 
+TEST_CASE("departures: a later removal has as many partitions, awaited again", "[region]") {
+  Rig rig;
+  CHECK(rig.departures.keep_waiting(5));
+  rig.pass(60);
+  ++rig.state.revision.number;
+  CHECK(rig.departures.keep_waiting(5));
+}
+
 TEST_CASE("departures: node that leaves is down, not awaited", "[region]") {
   Rig rig;
   rig.state.peers.find(NodeNumber{3})->up = false;

@@ -169,6 +169,41 @@ void node_is_out_by_hand(uint64_t seed) {
          "a node that is out does not only forward");
 }
 
+// The node holds no partition, so its removal moves nothing. Its clients send reads until it refuses one.
+void forwarding_node_is_removed(uint64_t seed) {
+  constexpr uint32_t kLeaver = 4;
+  Ward ward(seed, {.partitions = 8, .out_after_s = 600});
+  World& world = ward.world;
+  expect(world.set_out({{world.node(kLeaver), true}}, seed), "the nodes refuse to take a node out");
+  ward.await([&] { return world.end_change(); }, 30, "the node has not gone out of the ring");
+  ward.pass(2);
+  uint64_t sent = 0, answered = 0;
+  bool refuses = false;
+  const Duration pause = world.options().network.local_delay;  // Some read is always on its way to a peer.
+  const auto read_for = [&](Duration time) {
+    for (const Instant end = world.now() + time; world.now() < end; world.run_for(pause))
+      if (!refuses)
+        world.request(kLeaver, {.op = region::Op::get, .key = Bytes("key " + std::to_string(++sent))},
+                      [&, due = world.now() + Duration::millis(100)](const region::Response* reply) {
+                        answered += reply != nullptr && world.now() < due ? 1 : 0;
+                        refuses = refuses || reply == nullptr || reply->outcome != region::Outcome::done;
+                      });
+  };
+  read_for(Duration::millis(20));
+  expect(!refuses, "a node that is out does not forward");
+
+  topology::Topology file = world.revision().file;
+  file.nodes.pop_back();
+  file.regions[0].nodes.pop_back();
+  expect(world.apply(file, seed), "the nodes refuse to remove the node");
+  world.apply_again();
+  for (int looks = 0; looks < 50 && !world.end_change(); ++looks) read_for(Duration::millis(100));
+  expect(world.revision().has_left(world.node(kLeaver)), "the removal does not end");
+  ward.pass(2);
+  expect(answered == sent,
+         "G2: " + std::to_string(sent - answered) + " forwarded reads get no answer in time");
+}
+
 // All frames for a node reach its clone, so the node goes out of the ring without learning of it.
 void clone_takes_the_address(uint64_t seed) {
   Ward ward(seed, {.out_after_s = 1, .clones = true});
@@ -330,6 +365,7 @@ const std::map<std::string, HealingRun, std::less<>>& all_healing_runs() {
       {"healing: hold", node_is_held},
       {"healing: clone", clone_takes_the_address},
       {"healing: by hand", node_is_out_by_hand},
+      {"healing: removal", forwarding_node_is_removed},
       {"healing: brief return", node_returns_briefly},
       {"healing: crash loop", node_crashes_in_a_loop},
       {"healing: undo", returning_node_dies},

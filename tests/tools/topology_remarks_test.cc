@@ -41,6 +41,19 @@ TEST_CASE("arrivals: of all nodes with this file, each partition once", "[tools]
   CHECK((arrivals.arrived() == 3 && arrivals.newest_file() == 2));
 }
 
+TEST_CASE("arrivals: a node without partitions is removed, awaited only while it answers", "[tools]") {
+  Revision out(one_region("----", 3));
+  out.out = {{NodeNumber{4}, true}};
+  const Revision leaving = *topology::next_revision(out, one_region("---", 3), true);
+  Statuses statuses = four(votes({}));
+  Arrivals arrivals;
+  arrivals.note(leaving, statuses);
+  CHECK_FALSE(arrivals.complete());
+  statuses.erase(NodeNumber{4});
+  arrivals.note(leaving, statuses);
+  CHECK(arrivals.complete());
+}
+
 TEST_CASE("arrivals: a node is away, full or not ready, told with the reason", "[tools]") {
   const auto waits = [](const Json& status) {
     Arrivals arrivals;

@@ -40,10 +40,23 @@ TEST_CASE("out: another file is applied, the node stays out; the file lacks it, 
   CHECK(six.other_out == out.out);
 
   const Revision four = *next_revision(out, testing::one_region("----", 3), false);
-  CHECK_FALSE(four.moves());
-  CHECK(four.has_left(kFifth));
+  CHECK(regions_that_move(four.ring_other(), four.ring_file()).empty());
   CHECK(four.out.empty());
   CHECK(four.holds.empty());
+}
+
+TEST_CASE("out: the node is removed, its peers know it until the change ends or is undone",
+          "[topology][G2]") {
+  const Revision out = settled_revision(fifth_goes_out());
+  const Revision leaving = *next_revision(out, testing::one_region("----", 3), false);
+  CHECK(leaving.with_leaving().find(kFifth) != nullptr);
+  CHECK_FALSE(leaving.has_left(kFifth));
+  CHECK(settled_revision(leaving).has_left(kFifth));
+
+  const Revision undone =
+      settled_revision(*next_revision_with(leaving, leaving.other, leaving.other_out, false));
+  CHECK(undone.is_out(kFifth));
+  CHECK_FALSE(undone.has_left(kFifth));
 }
 
 TEST_CASE("out: fewer than n nodes would be in the ring, refused", "[topology]") {

@@ -19,6 +19,7 @@
 #include "topology/joining/invitations.h"
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
+#include "topology/ring_needs.h"
 
 namespace atolldb::tools {
 
@@ -172,6 +173,7 @@ class Applying {
   // Keeps the change from waiting for the nodes of --dead. A change that moves no data waits for no node.
   Status give_up_dead(Revision& next) const {
     if (dead_.nodes.empty() || !next.moves()) return ok();
+    if (topology::regions_that_move(next.ring_other(), next.ring_file()).empty()) return ok();
     // All unreachable nodes are checked, not only those of --dead, as each partition needs a running replica.
     std::vector<NodeNumber> silent = numbers_outside(now_.with_leaving(), dead_.regions);
     for (const auto& [node, status] : members().statuses(silent)) std::erase(silent, node);
@@ -300,6 +302,7 @@ class Applying {
       needs = find_region_needs(now_, next, statuses);
       for (std::string& need : find_needs(now_, next.ring_file(), statuses, dead_))
         needs.push_back(std::move(need));
+      needs.append_range(find_removal_needs(now_, next, statuses));
       if (std::string need = need_of_form(now_, statuses); options_.order && !need.empty())
         needs.push_back(std::move(need));
       if (needs.empty()) return ok();

@@ -29,18 +29,27 @@ std::string reason_of(const Json& status) {
 
 }  // namespace
 
-void Arrivals::note_unmoved(const topology::Revision& now) {
-  if (std::exchange(noted_, now.number) == std::optional(now.number) || !now.moves()) return;
-  if (std::exchange(change_, now.change) != now.change) arrived_.clear();
-  const std::vector<RegionId> moving = topology::regions_that_move(now.ring_other(), now.ring_file());
-  for (const RegionId id : present_regions(now.file))
-    if (std::ranges::count(moving, id) == 0)
-      for (uint32_t p = 0; p < now.file.placement.partitions; ++p) arrived_.emplace(raw(id), p);
+void Arrivals::note_unmoved(const topology::Revision& now, const Statuses& statuses) {
+  if (!now.moves()) return;
+  if (std::exchange(noted_, now.number) != std::optional(now.number)) {
+    if (std::exchange(change_, now.change) != now.change) arrived_.clear();
+    unmoved_ = present_regions(now.file);
+    for (const RegionId id : topology::regions_that_move(now.ring_other(), now.ring_file()))
+      std::erase(unmoved_, id);
+  }
+  std::set<RegionId> dismissing;
+  for (const NodeNumber node : topology::removed_nodes(now.other, now.file))
+    if (statuses.contains(node)) dismissing.insert(now.other.find(node)->region);
+  std::erase_if(unmoved_, [&](RegionId id) {
+    if (dismissing.contains(id)) return false;
+    for (uint32_t p = 0; p < now.file.placement.partitions; ++p) arrived_.emplace(raw(id), p);
+    return true;
+  });
 }
 
 void Arrivals::note(const topology::Revision& now, const Statuses& statuses) {
   all_ = present_regions(now.file).size() * now.file.placement.partitions;
-  note_unmoved(now);
+  note_unmoved(now, statuses);
   waits_.clear();
   awaits_handoff_ = false;
   for (const topology::Node& node : now.with_leaving().nodes) {

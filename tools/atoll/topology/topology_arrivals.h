@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "tools/atoll/connect/known_cluster.h"
 
@@ -29,10 +30,12 @@ class Arrivals {
   uint64_t newest_file() const { return newest_file_; }
 
  private:
-  // Counts the partitions of regions where nothing moves as arrived: such a region may be down.
-  void note_unmoved(const topology::Revision& now);
+  // Counts the partitions of regions where nothing moves as arrived: such a region may be down. While a
+  // removed node of the region answers, only the coordinators' reports count, which wait for its drain.
+  void note_unmoved(const topology::Revision& now, const Statuses& statuses);
 
   std::optional<uint64_t> noted_;  // the number of the file for which that is known
+  std::vector<RegionId> unmoved_;  // Nothing moves in these regions, and they are not counted yet.
   uint32_t change_ = 0;            // the change in which the partitions of `arrived_` have arrived
   std::set<std::pair<uint32_t, uint64_t>> arrived_;  // by region
   std::map<NodeNumber, uint64_t> bytes_sent_;

@@ -193,6 +193,18 @@ std::string why_outdated(const std::string& own_file, const Revision& now, const
          "). Make your change in the output of `atoll topology show`, and keep its comments";
 }
 
+std::vector<std::string> find_removal_needs(const Revision& now, const Revision& next,
+                                            const Statuses& statuses) {
+  std::vector<std::string> needs;
+  for (const NodeNumber node : topology::removed_nodes(now.file, next.file))
+    if (next.has_left(node) && statuses.contains(node))
+      needs.push_back(
+          "node " + now.file.find(node)->name +
+          " runs, and could not finish its clients' requests during another change: stop the node "
+          "first, or remove it after that change (`atoll topology apply --resume` completes a change)");
+  return needs;
+}
+
 Statuses ask_old_and_new(const KnownCluster& known, const Revision& now, const Topology& file,
                          const std::vector<RegionId>& dead) {
   const Topology present = now.with_leaving();
