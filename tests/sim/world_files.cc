@@ -22,7 +22,7 @@ topology::Revision World::revision_of(uint32_t i) const {
 bool World::apply(const topology::Topology& file, uint64_t dice, const std::vector<RegionId>& dead) {
   const auto next = topology::next_revision(*revision_, file, has_arrived(), dead);
   if (!next) return false;
-  // `atoll topology apply` refuses to remove a running node that could not drain.
+  // The operator heeds the plan's warning about a running node that could not drain.
   const auto is_cut_off = [&](NodeNumber one) { return next->has_left(one) && running(machine(one)); };
   if (std::ranges::any_of(topology::removed_nodes(revision_->file, next->file), is_cut_off) || !agree(*next))
     return false;

@@ -190,18 +190,18 @@ TEST_CASE("topology revision: nodes that have left, written and read; without th
   CHECK(back->left_identities == revision.left_identities);
 }
 
-TEST_CASE("needs: a forwarding node is removed during the change that adds it, it has to stop", "[tools]") {
+TEST_CASE("needs: a forwarding node is removed during the change that adds it, the plan warns", "[tools]") {
   const Topology four = one_region("----", 3), five = one_region("-----", 3);
   const Revision adding =
       *topology::next_revision_with(one_region("---", 3), five, {{NodeNumber{5}, true}}, true);
   Statuses statuses = all_vote(five);
-  const auto count_needs = [&](bool has_ended) {
-    return find_removal_needs(adding, *topology::next_revision(adding, four, has_ended), statuses).size();
+  const auto count_risks = [&](bool has_ended) {
+    return find_removal_risks(adding, *topology::next_revision(adding, four, has_ended), statuses).size();
   };
-  CHECK(count_needs(true) == 0);
-  CHECK(count_needs(false) == 1);
+  CHECK(count_risks(true) == 0);
+  CHECK(count_risks(false) == 1);
   statuses.erase(NodeNumber{5});
-  CHECK(count_needs(false) == 0);
+  CHECK(count_risks(false) == 0);
 }
 
 }  // namespace

@@ -302,7 +302,6 @@ class Applying {
       needs = find_region_needs(now_, next, statuses);
       for (std::string& need : find_needs(now_, next.ring_file(), statuses, dead_))
         needs.push_back(std::move(need));
-      needs.append_range(find_removal_needs(now_, next, statuses));
       if (std::string need = need_of_form(now_, statuses); options_.order && !need.empty())
         needs.push_back(std::move(need));
       if (needs.empty()) return ok();

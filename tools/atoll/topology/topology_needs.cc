@@ -193,16 +193,16 @@ std::string why_outdated(const std::string& own_file, const Revision& now, const
          "). Make your change in the output of `atoll topology show`, and keep its comments";
 }
 
-std::vector<std::string> find_removal_needs(const Revision& now, const Revision& next,
+std::vector<std::string> find_removal_risks(const Revision& now, const Revision& next,
                                             const Statuses& statuses) {
-  std::vector<std::string> needs;
+  std::vector<std::string> risks;
   for (const NodeNumber node : topology::removed_nodes(now.file, next.file))
     if (next.has_left(node) && statuses.contains(node))
-      needs.push_back(
+      risks.push_back(
           "node " + now.file.find(node)->name +
-          " runs, and could not finish its clients' requests during another change: stop the node "
+          " leaves at once during another change, so its clients' running requests fail: stop the node "
           "first, or remove it after that change (`atoll topology apply --resume` completes a change)");
-  return needs;
+  return risks;
 }
 
 Statuses ask_old_and_new(const KnownCluster& known, const Revision& now, const Topology& file,

@@ -33,7 +33,7 @@ Statuses ask_old_and_new(const KnownCluster& known, const topology::Revision& no
 std::vector<std::string> find_needs(const topology::Revision& now, const topology::Topology& file,
                                     const Statuses& statuses, const Dead& dead = {});
 // Names the running nodes that `next` removes at once, so that their forwarded requests would get no answer.
-std::vector<std::string> find_removal_needs(const topology::Revision& now, const topology::Revision& next,
+std::vector<std::string> find_removal_risks(const topology::Revision& now, const topology::Revision& next,
                                             const Statuses& statuses);
 
 }  // namespace atolldb::tools

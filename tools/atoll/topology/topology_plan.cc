@@ -153,7 +153,7 @@ Plan make_plan(const KnownCluster& known, const Revision& now, bool answered, co
     for (std::string& risk : find_evictions(known, now, file)) plan.risks.push_back(std::move(risk));
     plan.needs = find_region_needs(now, *next, statuses);
     for (std::string& need : find_needs(now, to, statuses, *dead)) plan.needs.push_back(std::move(need));
-    plan.needs.append_range(find_removal_needs(now, *next, statuses));
+    plan.risks.append_range(find_removal_risks(now, *next, statuses));
   }
   if (!topology::regions_that_move(now.ring_file(), to).empty()) add_moves(now, to, statuses, plan);
   return plan;
