@@ -19,9 +19,10 @@ namespace {
 
 // Version 2 has the key's database behind the key. Keys of database 0 are written in version 1. Version 3 has
 // deadlines, and always the database. Version 4 has several keys in place of one, and may have deadlines.
-// Version 5 has packed items, which an update of another version follows.
+// Version 5 has packed items, which an update of an earlier version follows. Version 6 is the envelope of
+// prerequisites.h.
 constexpr uint64_t kDeltaVersionPlain = 1, kDeltaVersionDatabase = 2, kDeltaVersionDated = 3,
-                   kDeltaVersionSections = 4, kDeltaVersionPacked = 5;
+                   kDeltaVersionSections = 4, kDeltaVersionPacked = 5, kDeltaVersionEnvelope = 6;
 constexpr size_t kDeltaFields =
     5;  // version, key, dots, contexts, parts; behind them `after`, where there is one
 
@@ -228,11 +229,19 @@ size_t write_packed_items(Writer& writer, const std::vector<PackedItems>& blocks
 Result<Delta> decode_with_packed_items(Reader& reader, size_t parts_max) {
   const BytesView blocks = reader.value();
   if (has_packed_items(reader.rest())) reader.fail("an update has one list of packed items");
+  if (has_prerequisites(reader.rest())) reader.fail("prerequisites precede the packed items");
   if (!reader.ok()) return reader.error("delta");
   Result<Delta> delta = decode_delta(reader.rest(), parts_max);
   if (!delta) return delta;
   if (const Status added = add_packed_items(blocks, parts_max, *delta); !added) return added.error();
   return delta;
+}
+
+Result<Delta> decode_with_prerequisites(BytesView envelope, size_t parts_max) {
+  const BytesView update = enclosed_update(envelope);
+  if (prerequisites_of(envelope).empty() || has_prerequisites(update))
+    return {Errc::corrupt, "delta: version 6 has one list of prerequisites, which is not empty"};
+  return decode_delta(update, parts_max);
 }
 
 void write_more_elements(Writer& writer, const Part& like, const std::vector<BytesView>& elements) {
@@ -355,9 +364,11 @@ Result<Delta> decode_delta(BytesView bytes, size_t parts_max) {
   const size_t fields = reader.array();
   const uint64_t version = reader.uint();
   if (reader.ok() && (version == 0 || version > kDeltaVersionSections)) {
+    if (has_prerequisites(bytes)) return decode_with_prerequisites(bytes, parts_max);
     if (has_packed_items(bytes)) return decode_with_packed_items(reader, parts_max);
-    if (version == kDeltaVersionPacked) return {Errc::corrupt, "delta: version 5 has three fields"};
-    return {Errc::version, "delta: version " + std::to_string(version) + ", expected 1 to 5"};
+    if (version == kDeltaVersionPacked || version == kDeltaVersionEnvelope)
+      return {Errc::corrupt, "delta: version " + std::to_string(version) + " has three fields"};
+    return {Errc::version, "delta: version " + std::to_string(version) + ", expected 1 to 6"};
   }
   const size_t fields_min = kDeltaFields + (version == kDeltaVersionPlain ? 0 : 1);
   if (fields < fields_min || fields > fields_min + kFoldFields)
@@ -399,7 +410,7 @@ Result<Delta> decode_delta(BytesView bytes, size_t parts_max) {
 Result<Delta> decode_update(BytesView bytes) { return decode_outline(bytes, SIZE_MAX); }
 
 Result<UpdateHead> decode_head(BytesView bytes, DotSet* seen) {
-  Reader reader(bytes);
+  Reader reader(without_prerequisites(bytes));
   const EncodedHead head = read_head(reader, seen);
   if (reader.ok() && !head.dots.is_one_dot()) reader.fail("an update has one dot");
   if (!reader.ok()) return reader.error("delta");
@@ -408,13 +419,13 @@ Result<UpdateHead> decode_head(BytesView bytes, DotSet* seen) {
 }
 
 BytesView encoded_parts(BytesView update) {
-  Reader reader(update);
+  Reader reader(without_prerequisites(update));
   read_head(reader, nullptr);
   return reader.rest();
 }
 
 EncodedItems::EncodedItems(SharedBytes update) : update_(std::move(update)) {
-  Reader reader(update_);
+  Reader reader(without_prerequisites(update_));
   const EncodedHead head = read_head(reader, nullptr);
   contexts_ = head.contexts;
   parts_ = reader.rest();

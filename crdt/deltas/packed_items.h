@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "crdt/deltas/delta.h"
+#include "crdt/deltas/prerequisites.h"
 #include "crdt/encoding/wire.h"
 
 namespace atolldb::crdt {
@@ -19,7 +20,9 @@ namespace atolldb::crdt {
 inline constexpr size_t kUnpackedItemsMax = 8'192;
 // This is the beginning of an encoded update with packed items: an array of three fields, and the version 5.
 inline constexpr BytesView kPackedUpdateHead = "\x93\x05";
-inline bool has_packed_items(BytesView update) { return update.starts_with(kPackedUpdateHead); }
+inline bool has_packed_items(BytesView update) {
+  return without_prerequisites(update).starts_with(kPackedUpdateHead);
+}
 
 class ItemPacker {
  public:

@@ -124,6 +124,7 @@ region_core_with_canaries = files(
   'operations/count_keys.cc',
   'routing/settler.cc',
   'scheduler/commit_records.cc',
+  'scheduler/feed_cuts.cc',
   'scheduler/key_scheduler_holds.cc',
   'coordinator/received_watermarks.cc',
   'coordinator/watermark_rounds.cc',

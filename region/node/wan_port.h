@@ -71,6 +71,10 @@ class WanPort final : public wan::Port {
   crdt::DotForm dot_form() const override { return node_.state().compatibility.dot_form(); }
   bool has_room() const override { return node_.state().store.has_room(); }
   crdt::Hlc stamp() override;
+  void follow_stamp(crdt::Hlc stamp) override { region::follow_stamp(node_.state(), node_.work(), stamp); }
+  bool may_have_prerequisites(PartitionId partition, const crdt::DotSet& dots) const override {
+    return node_.peek(partition)->backlog.dependent.intersects(dots);
+  }
   void mark_all(crdt::Hlc stamp) override { node_.rounds().begin(stamp); }
   bool mark(PartitionId partition, crdt::Hlc at_least, bool entered) override;
   crdt::Hlc marked(PartitionId partition) const override {

@@ -6,11 +6,15 @@
 // lock name consists of the transaction's id and the *grant* of its lock on the group. The request that takes
 // the lock has a grant of zeros. While the draft stays open, each response ends with an encoded LockState.
 //
-// Op::settle. key: the key of the transaction's requests to the group; value: a lock name. See SettleAction.
+// With CommitStep::is_stamped, the response to a prepare begins with an encoded PreparedState.
+//
+// Op::settle. key: the key of the transaction's requests to the group; value: a lock name, or the
+// transaction's id and an encoded Ending. See SettleAction.
 
 #include <optional>
 #include <vector>
 
+#include "crdt/deltas/prerequisites.h"
 #include "region/request/request_transaction.h"
 #include "region/request/versioned.h"
 
@@ -25,25 +29,75 @@ enum class CommitRole : uint8_t {
   decide = 2,   // It commits the writes together with the decision.
 };
 
+// Says how a group's writes can take part in a move of data between groups (rule 117).
+struct WriteKinds {
+  bool adds = false, removes = false;
+  bool only_adds() const { return adds && !removes; }
+  void fields(auto& io) { io(adds, removes); }
+};
+
+// Describes a prepared group of a transaction that moves data.
+struct MovingPart {
+  Dot record;  // This update has written the group's record. The counter is 0 if the group has changed
+               // nothing.
+  WriteKinds kinds;
+  void fields(auto& io) { io(record, kinds); }
+};
+
 struct CommitStep {
   CommitRole role = CommitRole::alone;
   uint32_t extra_lease_ms = 0;  // A transaction with thousands of locks renews each of them less often.
   // A group that prepares names the deciding group by its key, and that group names all prepared groups.
   std::vector<Key> peers = {};
-  void fields(auto& io) { io(role, extra_lease_ms, peers); }
+  bool is_stamped = false;  // The transaction gets one timestamp (rule 118).
+  // Only a decision has these: the latest timestamp of any prepare and, for a move, one part for each peer.
+  crdt::Hlc stamp = {};
+  std::vector<MovingPart> parts = {};
+  void fields(auto& io) {
+    io(role, extra_lease_ms, peers);
+    io.behind(is_stamped, is_stamped, stamp, parts);
+  }
 };
 
 struct LockState {
   Bytes grant = Bytes(kGrantBytes, '\0');
   uint64_t update_bytes = 0;  // This estimate is 0 only if the draft has no writes.
   uint64_t reply_bytes = 0;
-  void fields(auto& io) { io(grant, update_bytes, reply_bytes); }
+  bool takes_stamps = false;  // The coordinator accepts CommitStep::is_stamped.
+  WriteKinds kinds = {};      // This stays empty in a cluster with one region.
+  void fields(auto& io) {
+    io(grant, update_bytes, reply_bytes);
+    io.behind(takes_stamps, takes_stamps, kinds);
+  }
 };
+
+struct PreparedState {
+  Dot record;  // See MovingPart::record.
+  crdt::Hlc stamp;
+  void fields(auto& io) { io(record, stamp); }
+};
+
+// Describes the update that applies a prepared group or removes a decision.
+struct Ending {
+  crdt::Hlc stamp;  // This is the transaction's timestamp, or zero if it has none.
+  crdt::Prerequisites prerequisites = {};
+  void fields(auto& io) { io(stamp, prerequisites); }
+};
+inline Bytes encode(const Ending& ending) {
+  return ending.stamp == crdt::Hlc{} ? Bytes() : encode_versioned(kCommitVersion, ending);
+}
+// Returns the defaults for bytes that are not valid.
+inline Ending decode_ending(BytesView bytes) {
+  if (bytes.empty()) return {};
+  auto ending = decode_versioned<Ending>(kCommitVersion, bytes, "the ending of a transaction");
+  return ending ? std::move(*ending) : Ending();
+}
 
 // These numbers are sent between nodes, so they must never change.
 enum class SettleAction : uint8_t {
   // Response::found: the group has a record of the transaction. The request fails with Errc::busy while the
-  // transaction has its lock on the group, and may therefore still write a record.
+  // transaction has its lock on the group, and may therefore still write a record. The value of a decision's
+  // response is the Ending for a prepared group.
   inquire = 0,
   apply = 1,   // The reply is sent when the prepared update is committed.
   abort = 2,   // The lock ends, and the prepared update is dropped.

@@ -156,7 +156,7 @@ test('cluster transfers, full size', python, args: [files('transfers_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
-foreach name, script : {'phases': 'commit/phases_test.py', 'totals': 'commit/totals_test.py'}
+foreach name, script : {'phases': 'commit/phases_test.py', 'totals': 'commit/totals_test.py', 'moved data': 'commit/moved_data_test.py'}
   test('cluster commit ' + name, python, args: [files(script)], env: cluster_environment,
     depends: [atoll_exe, atolld_exe, slow_disk], suite: 'cluster', timeout: 600)
 endforeach

@@ -5,12 +5,21 @@
 #include <algorithm>
 
 #include "crdt/base/transaction_records.h"
+#include "crdt/deltas/prerequisites.h"
 #include "region/core/repair/exchange_cursor.h"
 #include "region/core/replica/receipts.h"
 #include "tests/sim/delta_facts.h"
 #include "tests/sim/field_key.h"
 
 namespace atolldb::sim {
+
+namespace {
+// Coordinators may give the same update different prerequisites.
+uint64_t digest_of(const region::DeltaRecord& record) {
+  const BytesView update = crdt::without_prerequisites(record.delta);
+  return XXH3_64bits_withSeed(update.data(), update.size(), raw(record.partition));
+}
+}  // namespace
 
 namespace {
 const std::vector<uint32_t> kNoUpdates;
@@ -112,8 +121,7 @@ void Facts::note_batch(BytesView delta, const std::vector<const region::Request*
 }
 
 uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& record, bool fresh) {
-  const uint64_t digest =
-      XXH3_64bits_withSeed(record.delta.data(), record.delta.size(), raw(record.partition));
+  const uint64_t digest = digest_of(record);
   const uint32_t region = region_of_[machine];
   if (const auto filler = by_filler_.find(digest); filler != by_filler_.end()) {
     // The judge expects a weak increment to count unless a delete has seen it.
@@ -217,8 +225,7 @@ void Facts::note_verdict(uint32_t machine, const region::DeltaRecord& record, ui
         record.verdict == region::Verdict::superseded;
     return;
   }
-  const uint64_t digest =
-      XXH3_64bits_withSeed(record.delta.data(), record.delta.size(), raw(record.partition));
+  const uint64_t digest = digest_of(record);
   if (record.verdict != region::Verdict::none || update.decided || by_outcome_.contains(digest))
     decide(index, by_outcome_.contains(digest));
 }

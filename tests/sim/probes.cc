@@ -86,6 +86,10 @@ std::string_view Probes::name(Probe probe) {
       return "fence left by a delete";
     case Probe::commit_across_groups:
       return "commit across groups";
+    case Probe::moved_data_survived:
+      return "moved data survived";
+    case Probe::feed_cut:
+      return "cut of the feed";
     case Probe::key_evicted:
       return "eviction reported";
     case Probe::count_:

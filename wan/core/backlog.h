@@ -76,26 +76,18 @@ class Backlog {
     for (refusals = std::min(refusals, turns_.size()); refusals > 0 && !turns_.empty();) {
       const Stream stream = turns_.front();
       turns_.pop_front();
-      Waiting& waiting = streams_.at(stream);
-      std::deque<Delta>& deltas = waiting.deltas;
+      const std::deque<Delta>& deltas = streams_.at(stream).deltas;
       const size_t before = deltas.size();
-      Entered entered = Entered::yes;
-      while (!deltas.empty()) {
-        entered = enter(stream, deltas.front());
-        if (entered == Entered::not_now || entered == Entered::never) break;
-        if (entered == Entered::behind) waiting.came.erase(deltas.front().dot);
-        forget(waiting, deltas.front());
-        deltas.pop_front();
-      }
-      if (entered == Entered::not_now) {
-        deltas.size() < before ? served.push_back(stream) : turns_.push_back(stream);
-        --refusals;
-        continue;
-      }
-      for (const Delta& delta : deltas) forget(waiting, delta);
-      streams_.erase(stream);
+      if (try_empty(stream, enter)) continue;
+      deltas.size() < before ? served.push_back(stream) : turns_.push_back(stream);
+      --refusals;
     }
     turns_.insert(turns_.end(), served.begin(), served.end());
+  }
+  // Works like drain(), for one stream.
+  template <typename Enter>
+  void drain_stream(const Stream& stream, const Enter& enter) {
+    if (holds(stream) && try_empty(stream, enter)) std::erase(turns_, stream);
   }
   // Out of turn, at most so many of those that only remove: a full disk takes them, and they make room for
   // what they wait behind. Those that may not enter either are gone through a few at a time.
@@ -120,6 +112,23 @@ class Backlog {
     crdt::DotSet came;  // of those and of what has entered since the first of them came
     std::map<uint64_t, crdt::DotSet> of_group;  // `dots` by group
   };
+  // Returns false if a delta has to go on waiting. Otherwise the stream is removed, except from `turns_`.
+  template <typename Enter>
+  bool try_empty(const Stream& stream, const Enter& enter) {
+    Waiting& waiting = streams_.at(stream);
+    std::deque<Delta>& deltas = waiting.deltas;
+    while (!deltas.empty()) {
+      const Entered entered = enter(stream, deltas.front());
+      if (entered == Entered::not_now) return false;
+      if (entered == Entered::never) break;
+      if (entered == Entered::behind) waiting.came.erase(deltas.front().dot);
+      forget(waiting, deltas.front());
+      deltas.pop_front();
+    }
+    for (const Delta& delta : deltas) forget(waiting, delta);
+    streams_.erase(stream);
+    return true;
+  }
   template <typename MayPass, typename Enters>
   void drain_out_of_turn(size_t count, const MayPass& may_pass, const Enters& enters) {
     size_t seen = 0, refused = 0;

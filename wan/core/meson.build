@@ -3,6 +3,7 @@ wan_forms_dep = declare_dependency(link_with: wan_forms_lib, include_directories
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 wan_core_with_canaries = files(
   'acknowledgement_copies.cc',
+  'awaited_updates.cc',
   'backlog_survey.cc',
   'backlog_syncs.cc',
   'blocked_streams.cc',

@@ -185,6 +185,21 @@ struct Reached {
   crdt::DotSet committed;
   void fields(auto& io) { io(partition, of_all_regions, committed); }
 };
+// Asks a partition's coordinator for updates of `region` that are prerequisites (awaited_updates.h).
+struct AskCommitted {
+  PartitionId partition{};
+  RegionId region{};
+  crdt::DotSet dots;
+  void fields(auto& io) { io(partition, region, dots); }
+};
+// Within a region, `dots` are the committed updates of `region`. That region itself names the lost updates.
+struct Committed {
+  PartitionId partition{};
+  RegionId region{};
+  crdt::DotSet dots;
+  crdt::Hlc stamp;  // This is the sender's present time.
+  void fields(auto& io) { io(partition, region, dots, stamp); }
+};
 struct Unheard {  // Says that the sender hears nothing on the receiver's connection (reach.h).
   void fields(auto&) {}
 };

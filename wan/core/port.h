@@ -96,6 +96,8 @@ class Port {
   virtual bool has_room() const = 0;
   // Returns a timestamp above all timestamps that this node has issued or heard of.
   virtual crdt::Hlc stamp() = 0;
+  // Makes this node's later timestamps exceed a timestamp of another node of this region.
+  virtual void follow_stamp(crdt::Hlc /*stamp*/) {}
   // Asks the local coordinator for a watermark, for sessions that move to another region. The watermark is at
   // or above `at_least`. With `entered`, it also covers all updates that the coordinator has logged so far.
   // Streams::handle_marked() is called when the watermark is ready. Returns false if it never will be.
@@ -122,6 +124,10 @@ class Port {
 
   // Returns the size above which an anti-entropy sync may replace a backlog (rule 42), or 0 if it never may.
   virtual uint64_t backlog_sync_bytes() const { return 0; }
+  // Returns whether one of these unconfirmed updates of this region may have prerequisites (rule 117).
+  virtual bool may_have_prerequisites(PartitionId /*partition*/, const crdt::DotSet& /*dots*/) const {
+    return false;
+  }
   virtual Placement placement() const { return {}; }
   // Returns the number of store entries that one step of background work may read.
   virtual size_t walked_max() const { return 1; }

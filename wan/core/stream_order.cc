@@ -1,5 +1,6 @@
 // Keeps one region's updates of a group in their order at the other regions (rule 48 of
-// docs/internals/replication.md). Without slots, a Batch names no held updates, and nothing is ordered.
+// docs/internals/replication.md), and an update behind its prerequisites in other partitions (rule 117).
+// Without slots, a Batch names no held updates, and only prerequisites order the updates.
 
 #include <algorithm>
 #include <forward_list>
@@ -151,8 +152,38 @@ Backlog::Entered Streams::enter(const Key& key, BytesView delta, const crdt::Dot
       }
     }
   }
+  if (crdt::has_prerequisites(delta) && !port_.clock(partition).contains(head->dot) &&
+      !canary("arrival_passes_prerequisites") && !awaited_.try_meet(key, crdt::prerequisites_of(delta)))
+    return has_live_sender(key) ? Backlog::Entered::not_now : Backlog::Entered::never;
   if (port_.enter(partition, delta)) return Backlog::Entered::yes;
   return port_.may_enter(partition) ? Backlog::Entered::behind : Backlog::Entered::not_now;
+}
+
+// The prerequisites from a failed region may never come, and the waiting updates would keep backlog_ full.
+bool Streams::has_live_sender(const Key& key) const {
+  const auto at = receiving_.find(key);
+  return is_present(key.second) && at != receiving_.end() && port_.up(at->second.sender);
+}
+
+void Streams::resume(const std::set<Key>& streams) {
+  for (const Key& stream : streams)
+    backlog_.drain_stream(stream, [this](const Key& key, const Backlog::Delta& delta) {
+      return enter(key, delta.bytes, *delta.held, &delta);
+    });
+}
+
+void Streams::on(const AskCommitted& m) { awaited_.handle_question(now_.monotonic, from_, m); }
+
+// A region that has lost a prerequisite may also have lost the waiting update, and reused its reserved dot.
+// Only what that region sends again is therefore taken.
+void Streams::on(const Committed& m) {
+  const std::set<Key> streams = awaited_.handle_answer(from_, m);
+  if (port_.region_of(from_) == port_.region()) return resume(streams);
+  for (const Key& stream : streams) {
+    backlog_.drain_stream(stream, [](const Key&, const Backlog::Delta&) { return Backlog::Entered::never; });
+    if (const auto at = receiving_.find(stream); at != receiving_.end() && port_.coordinates(stream.first))
+      invite(stream, at->second);
+  }
 }
 
 void Streams::want(const Key& key, const crdt::DotSet& dots) {

@@ -222,6 +222,7 @@ void Streams::handle_committed(Now now, const News& news) {
          at != uncovered_.end() && at->first == partition;)
       look_if_covered(*at++);
     if (issuer != port_.region() && is_present(issuer)) {
+      resume(awaited_.handle_committed({partition, issuer}));
       const auto at = receiving_.find({partition, issuer});
       if (at == receiving_.end()) continue;
       if (at->second.unacked >= kAckBytes) {
@@ -285,6 +286,7 @@ void Streams::handle_tick(Now now) {
   if (now.monotonic < next_tick_) return;
   next_tick_ = now.monotonic + kTickEvery;
   syncs_.tick();
+  awaited_.handle_tick(now.monotonic);
   if (now.monotonic >= next_look_) look();
   std::erase_if(marking_, [this](PartitionId partition) { return mark(partition); });
   retry_blocked();

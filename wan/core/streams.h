@@ -34,6 +34,7 @@
 #include <vector>
 
 #include "storage/interface/delta_stream.h"
+#include "wan/core/awaited_updates.h"
 #include "wan/core/backlog.h"
 #include "wan/core/backlog_syncs.h"
 #include "wan/core/convergence.h"
@@ -70,7 +71,7 @@ class Streams final : private MessageHandler {
   static constexpr Duration kInviteEvery = Duration::seconds(1);  // between requests to resend an update
   static constexpr uint32_t kInvitationsMax = 8;
 
-  explicit Streams(Port& port) : port_(port), syncs_(port), inbound_(port) {}
+  explicit Streams(Port& port) : port_(port), syncs_(port), inbound_(port), awaited_(port) {}
 
   Status handle_message(Now now, NodeNumber from, BytesView message);
   // Names the partitions that have committed updates, each with the region that made the updates. This
@@ -227,6 +228,8 @@ class Streams final : private MessageHandler {
   void on(const Inventory& m) override;
   void on(const Holds& m) override;
   void on(const Shipped& m) override;
+  void on(const AskCommitted& m) override;
+  void on(const Committed& m) override;
 
   // Both create the stream if it does not exist. open_receiving() also records `from` as its sender.
   Sending& open_sending(PartitionId partition, RegionId region);
@@ -352,12 +355,15 @@ class Streams final : private MessageHandler {
   void send_wanted(PartitionId partition, Sending& sending, crdt::DotSet wanted);
   Backlog::Entered enter(const Key& key, BytesView delta, const crdt::DotSet& held,
                          const Backlog::Delta* waiting = nullptr, crdt::DotSet* of_parcel = nullptr);
+  bool has_live_sender(const Key& key) const;
+  void resume(const std::set<Key>& streams);
   void want(const Key& key, const crdt::DotSet& dots);
   crdt::DotSet take_wanted(const Key& key, Receiving& receiving);
 
   Port& port_;
   BacklogSyncs syncs_;
   InboundLinks inbound_;
+  AwaitedUpdates awaited_;
   std::map<NodeNumber, OutboundLink> outbound_;
   std::set<NodeNumber> busy_links_;                            // These outbound links are not idle.
   bool has_inbound_news_ = false, has_outbound_news_ = false;  // flush() has work to do.

@@ -50,7 +50,7 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
       writes_(term_, committer_, answers_, weak_, reads_,
               [this](const auto&... write) { scheduler_.waits().hold_removal(write...); }),
       scheduler_(term_, committer_, reads_, writes_, [this](const auto&... request) { execute(request...); }),
-      incoming_(term_, committer_, scheduler_.waits()),
+      incoming_(term_, committer_, scheduler_.waits(), scheduler_.cuts()),
       progress_(term_),
       handover_(node.peers.distance()),
       horizons_(term_),
@@ -100,6 +100,7 @@ void Coordinator::on_synced() {
   if (term_.active) {
     answers_.note_committed(term_.partition.raise_stamp(term_.next_stamp()));
     if (!canary("sync_raises_no_floor")) term_.partition.last_changes.raise_floor(term_.partition.stamp());
+    scheduler_.cuts().note_unknown_parts();
     scheduler_.records().load();
   }
   on_caught_up();
@@ -183,6 +184,7 @@ void Coordinator::activate() {
                                        " epoch=" + to_string(term_.epoch) + " in_flight=" +
                                        std::to_string(term_.partition.commits.uncommitted().size()));
   term_.verdicts.begin();
+  scheduler_.cuts().note_unknown_parts();
   scheduler_.records().load();
   for (Follower& follower : term_.quorum.followers())
     if (follower.promise_counts) replicator_.pump(follower);
@@ -482,6 +484,7 @@ bool Coordinator::tick() {
   session_waits_.tick();
   resume_sessions();
   scheduler_.records().tick();
+  scheduler_.cuts().tick();
   watermarks_->tick();
   if (term_.verdicts.all_held()) log_entered();
   // A Progress message implies that this epoch has begun to serve, so none may be sent earlier (rule 12).

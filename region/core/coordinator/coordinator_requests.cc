@@ -38,7 +38,8 @@ struct Coordinator::Handlers {
     answer_watch(self.term_, self.reads_, request, to, deadline);
   }
   void settle() const {
-    self.scheduler_.records().settle(request, to, deadline);
+    const auto admit = [this](BytesView update) { return self.incoming_.enter({{}, {}, update}); };
+    self.scheduler_.records().settle(request, to, deadline, std::cref(admit));
     self.scheduler_.run_released();
   }
   void track() const { answer_poll(self.term_, self.reads_, request, to, deadline); }
@@ -115,6 +116,7 @@ void Coordinator::perform(const Request& request, const ReplyTo& to, Instant dea
   if (term_.now() > deadline && !canary("reply_built_after_timeout"))
     return term_.replies.reject(to, Errc::timeout,
                                 "the request timed out while it waited at its coordinator");
+  if (request.op == Op::changes) return scheduler_.cuts().read(request, to, deadline);
   Response response = execute_read(term_.node, term_.partition, request);
   if (term_.is_damaged()) return term_.replies.send(to, std::move(response));
   reads_.mark_if_behind(request, response);

@@ -2,6 +2,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/replica/late_increments.h"
+#include "region/core/replica/transaction_record.h"
 
 namespace atolldb::region {
 
@@ -91,6 +92,10 @@ bool IncomingUpdates::enter(const Entry& entry) {
     if (partition.conditional.waits(delta->dot())) return true;
     term_.verdicts.judge_late(in, *delta);
   }
+  // A cut of the feed must not show a removal without its prerequisites, or a late part of a transaction.
+  if ((crdt::has_prerequisites(entry.delta) && !canary("cut_ignores_arrivals")) ||
+      carries_own_record(term_.node, *delta))
+    cuts_.begin_part(in.stamp);
   const Merged merged = commit({delta->key, delta->dot(), in, &*delta});
   if (merged == Merged::merged && entry.pending() && in.verdict == Verdict::superseded)
     ++term_.work.counted.superseded;

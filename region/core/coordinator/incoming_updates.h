@@ -11,16 +11,18 @@
 
 #include "region/core/commit/committer.h"
 #include "region/core/coordinator/arrivals.h"
+#include "region/core/scheduler/feed_cuts.h"
 #include "region/core/scheduler/key_waits.h"
 
 namespace atolldb::region {
 
 class IncomingUpdates {
  public:
-  IncomingUpdates(Term& term, Committer& committer, KeyWaits& waits)
+  IncomingUpdates(Term& term, Committer& committer, KeyWaits& waits, FeedCuts& cuts)
       : term_(term),
         committer_(committer),
         waits_(waits),
+        cuts_(cuts),
         arrivals_(term.work.load.arriving_bytes, term.work.load.stuck_arriving_bytes) {}
 
   // Timestamps, logs and replicates the update. Returns false if the update has to be offered again later.
@@ -55,6 +57,7 @@ class IncomingUpdates {
   Term& term_;
   Committer& committer_;
   KeyWaits& waits_;
+  FeedCuts& cuts_;
   Arrivals arrivals_;
   std::map<Dot, crdt::DotSet> unsynced_floors_;
   bool has_deferred_ = false;

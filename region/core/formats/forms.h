@@ -93,7 +93,8 @@ enum class Feature : uint8_t {
   volatile_caches = 17,  // A cache can spare its keys without a TTL (rule 106).
   passed_uses = 17,      // Followers tell coordinators which keys of caches they have read (rule 106).
   resumed_syncs = 17,  // Senders hold their logs for a sync, which resumes after a restart (rules 113, 115).
-  wide_updates = 17,   // The groups of a partition take part in a commit together (rule 108).
+  transaction_stamps = 17,  // A transaction has one timestamp, and orders its moves (rules 117 and 118).
+  wide_updates = 17,        // The groups of a partition take part in a commit together (rule 108).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

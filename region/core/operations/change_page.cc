@@ -92,7 +92,7 @@ class ChangeWalk {
       }
       if (!minds_gaps) cursor_.done.join(block->clock);
       if (!cursor_.done.covers(block->clock)) return ResetCause::synced;
-      page_.complete = block->is_last && report_expiries();
+      page_.complete = block->is_last && (query_.skips_expiries || report_expiries());
       if (block->is_last) break;
       index_bytes += block->entries.size();
     }

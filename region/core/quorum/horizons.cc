@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "region/core/replica/transaction_record.h"
 
 namespace atolldb::region {
 
@@ -31,6 +32,8 @@ bool may_have_hints(const Term& term) {
 std::optional<Horizon> Horizons::report(const crdt::DotSet& seen) {
   if (!term_.quorum.has_all_promises() && !asks_only_some()) return std::nullopt;
   if (!seen_by_all().covers(seen)) return std::nullopt;
+  // The prepared update of a departed region may still be applied, as a concurrent write (rule 117).
+  if (has_departed_records(term_.node, term_.partition)) return std::nullopt;
   crdt::DotSet issued = term_.partition.data().clock();
   for (const auto& [dot, write] : term_.partition.conditional.pending()) issued.insert(dot);
   for (const Dot& dot : term_.reserved_dots) issued.insert(dot);

@@ -6,6 +6,10 @@
 
 namespace atolldb::region {
 
+void follow_stamp(const NodeState& node, Work& work, crdt::Hlc stamp) {
+  if (stamp.wall_ms() <= node.session_time_ms_max()) work.hlc.observe(stamp, node.data_time_ms());
+}
+
 crdt::Hlc Term::next_stamp() const {
   const crdt::Hlc issued = work.hlc.issue(node.data_time_ms());
   const crdt::Hlc above_ids = canary("stamps_above_lost_ids")

@@ -16,6 +16,9 @@ namespace atolldb::region {
 // These limit the uncommitted updates of one partition, and of all partitions of a node.
 inline constexpr size_t kUncommittedMax = 65'536, kUncommittedOfNodeMax = 262'144;
 
+// Makes the node's later timestamps exceed that of another node, as far as the TTLs of its keys allow.
+void follow_stamp(const NodeState& node, Work& work, crdt::Hlc stamp);
+
 struct Term {
   Term(const NodeState& node_in, Work& work_in, Partition& partition_in, const Epoch& epoch_in,
        uint32_t stage)

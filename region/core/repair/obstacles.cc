@@ -35,7 +35,7 @@ bool has_same_updates(const Partition& partition, const AskFold& question) {
 // A prepared update enters under the dot that it has reserved, which a fold would turn into a filler.
 bool has_prepared_update(const NodeState& node, const Partition& partition, const AskFold& question) {
   const auto is_beneath = [&](const Key& key) {
-    const std::optional<StoredRecord> stored = read_record(node, partition, key);
+    const std::optional<StoredRecord> stored = read_record(partition, key);
     return stored && question.floors.contains(stored->dot);
   };
   return std::ranges::any_of(find_records(node, partition), is_beneath) && !canary("fold_over_prepared");

@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
+#include "crdt/deltas/prerequisites.h"
 #include "region/core/replica/receipts.h"
 
 namespace atolldb::region {
@@ -126,6 +127,12 @@ void Backlog::note_journalled(const crdt::Delta& delta) {
   if (!crdt::journals(delta) || node_.region_of(delta.dot().actor.node) != node_.region) return;
   for (const auto& [key, parts] : delta.sections())
     if (crdt::journals(parts)) journalled.note(key, delta.dot(), delta.after, dots());
+}
+
+void Backlog::note_prerequisites(const Dot& dot, BytesView update) {
+  if (!crdt::has_prerequisites(update) || node_.region_of(dot.actor.node) != node_.region) return;
+  if (confirmed_.covers(dependent)) dependent.clear();
+  dependent.insert(dot.actor, 1, dot.counter);
 }
 
 bool Backlog::note_ages() {

@@ -80,12 +80,17 @@ class Backlog final : public storage::Outbox {
   // Adds a merged update to `journalled` if it writes to the conflict journal, so later updates depend on it.
   void note_journalled(const crdt::Delta& delta);
 
+  // Adds a logged update to `dependent` if this region has made it, and if it has prerequisites.
+  void note_prerequisites(const Dot& dot, BytesView update);
+
   // Called once a second to record the age of this region's unconfirmed updates. Returns whether any is new.
   bool note_ages();
   // Returns the wall time of the oldest update in `among`, a set of unconfirmed updates of this region.
   std::optional<uint64_t> oldest_ms(const crdt::DotSet& among) const;
 
   Journalled journalled;
+  // For each actor, this has all dots up to its last unconfirmed update with prerequisites (rule 117).
+  crdt::DotSet dependent;
   UpdateAges ages;
 
  private:

@@ -166,6 +166,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   if (promises) epochs.note_promise_logged(node_.store.log_end());
   backlog.add({delta.dot(), at, bytes, record.verdict != Verdict::none, 0});
+  backlog.note_prerequisites(delta.dot(), entry.delta);
   if (waits && coordinator_ == nullptr)  // The rows can arrive while the write waits for its commit.
     for (const auto section : delta.sections())
       prefetch_rows(node_, data_.placement().place_in(id, section.key));

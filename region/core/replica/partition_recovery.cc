@@ -61,10 +61,12 @@ struct State {
   crdt::LeafDigests::ScrubImage scrub;
   uint64_t measured_bytes = 0, largest_leaf_bytes = 0;  // See HeldRows::Size.
   bool has_scrub = false;                               // This is set for writing, and is not stored.
+  crdt::DotSet dependent;                               // See Backlog::dependent.
   void fields(auto& io) {
     io(committed, confirmed, promised, stamp, lost_epoch, ids_forgotten_ms, ids, exchanging, sync.clock,
        sync.staged, sync.merged, sync.complete, data);
-    const bool has_covered = has_scrub || !covered.empty(), has_sizes = has_covered || !sizes.empty();
+    const bool with_scrub = has_scrub || !dependent.empty();
+    const bool has_covered = with_scrub || !covered.empty(), has_sizes = has_covered || !sizes.empty();
     const bool has_merge = is_half_merged || has_sizes, has_changes = has_merge || !changes.empty(),
                has_receipts = has_changes || !receipts.empty();
     const bool counted = has_receipts || !counts.empty(), aged = counted || !ages.empty();
@@ -85,7 +87,8 @@ struct State {
     io.behind(has_merge, is_half_merged, merged_section, unmerged_parts);
     io.behind(has_sizes, sizes);
     io.behind(has_covered, covered);
-    io.behind(has_scrub, scrub, measured_bytes, largest_leaf_bytes);
+    io.behind(with_scrub, scrub, measured_bytes, largest_leaf_bytes);
+    io.behind(!dependent.empty(), dependent);
   }
 };
 
@@ -137,6 +140,7 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
     if (Status stored = commit_replayed_merge(std::move(batch)); !stored) return stored;
   }
   if (!backlog.confirmed().contains(dot)) backlog.add(image_of(dot, record, at));
+  backlog.note_prerequisites(dot, record.delta);
   return ok();
 }
 
@@ -259,6 +263,7 @@ storage::MetaEncoder Partition::snapshot_state() const {
     state.largest_leaf_bytes = size->second.largest_leaf_bytes;
   }
   state.ages = backlog.ages.groups();
+  if (!backlog.confirmed().covers(backlog.dependent)) state.dependent = backlog.dependent;
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
   for (const auto& [dot, p] : conditional.pending())
@@ -319,6 +324,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   learns_in_ = state.learns_in;
   remote.cover(state.covered);
   backlog.ages.restore(std::move(state.ages));
+  backlog.dependent = std::move(state.dependent);
   conflicts.restore(start);
   held_.fences.reload(id);
   if (held_.deadlines.reload(id)) data_.read_time().note_dated();

@@ -68,7 +68,7 @@ crdt::Delta removal_of_record(KeyView key, const Dot& record_dot, size_t chunks,
   return update;
 }
 
-std::optional<StoredRecord> read_record(const NodeState& node, const Partition& partition, KeyView key) {
+std::optional<StoredRecord> read_record(const Partition& partition, KeyView key) {
   StoredRecord stored;
   Bytes bytes;
   for (; bytes.size() == stored.chunks * TransactionRecord::kChunkBytes; ++stored.chunks) {
@@ -81,7 +81,7 @@ std::optional<StoredRecord> read_record(const NodeState& node, const Partition& 
   if (bytes.empty()) return std::nullopt;
   auto record =
       decode_versioned<TransactionRecord>(kTransactionRecordVersion, bytes, "a transaction's record");
-  if (!record || record->region != node.region) return std::nullopt;
+  if (!record) return std::nullopt;
   stored.record = std::move(*record);
   return stored;
 }
@@ -98,12 +98,22 @@ std::vector<Key> find_records(const NodeState& node, const Partition& partition)
                         return true;
                       });
   std::vector<Key> keys;
-  for (const Bytes& prefix : prefixes)
-    if (std::optional<Key> key = crdt::find_key(rows, prefix); key && is_transaction_record(*key) &&
-                                                               chunk_number_in(*key) == 0 &&
-                                                               read_record(node, partition, *key))
+  for (const Bytes& prefix : prefixes) {
+    std::optional<Key> key = crdt::find_key(rows, prefix);
+    if (!key || !is_transaction_record(*key) || chunk_number_in(*key) != 0) continue;
+    const std::optional<StoredRecord> stored = read_record(partition, *key);
+    if (stored && (stored->record.region == node.region || !node.is_present(stored->record.region)))
       keys.push_back(std::move(*key));
+  }
   return keys;
+}
+
+bool has_departed_records(const NodeState& node, const Partition& partition) {
+  const auto is_departed = [&](const Key& key) {
+    const std::optional<StoredRecord> stored = read_record(partition, key);
+    return stored && stored->record.region != node.region;
+  };
+  return !node.revision.regions.empty() && std::ranges::any_of(find_records(node, partition), is_departed);
 }
 
 bool carries_own_record(const NodeState& node, const crdt::Delta& update) {

@@ -3,6 +3,7 @@
 // 108, "One commit across groups", in docs/internals/replication/commit.md).
 //
 // - For a decision, it has all prepared groups apply their updates, and then has the decision removed.
+//   In a move, the groups that only add data come first, and are prerequisites of the others (rule 117).
 // - For a prepared update, it asks the deciding group, and then has the update applied or dropped.
 //
 // Every request can be repeated. After any failure, the Settler drops its task, and the coordinator reports
@@ -13,6 +14,7 @@
 #include <memory>
 #include <set>
 
+#include "region/core/replica/transaction_record.h"
 #include "region/core/routing/router.h"
 #include "region/request/request_commit.h"
 
@@ -28,7 +30,8 @@ class Settler {
 
  private:
   enum class Stage : uint8_t {
-    applying,    // The prepared groups of a decision apply their updates.
+    adding,      // The prepared groups of a move that only add data apply their updates.
+    applying,    // The other prepared groups of a decision apply their updates.
     inquiring,   // The deciding group is asked for its decision.
     confirming,  // The deciding group has none, and the prepared group is asked whether it still waits.
     ending,      // The record's own group has got the last request.
@@ -38,12 +41,14 @@ class Settler {
     Stage stage;
     size_t applies_sent = 0, awaited = 0;
     bool has_failed = false;
+    bool adds_first = false;  // The task has begun with the stage `adding`.
   };
 
   void begin(std::shared_ptr<const Settlement> record);
   void on_response(uint64_t id, const Response& response);
   void send_applies(uint64_t id, Task& task);
-  void send(uint64_t id, Task& task, Stage stage, SettleAction action, const Key& key);
+  void send(uint64_t id, Task& task, Stage stage, SettleAction action, const Key& key, BytesView ending = {});
+  crdt::Prerequisites updates_of(const Settlement& decision, bool (*selects)(WriteKinds)) const;
 
   const NodeState& node_;
   Work& work_;

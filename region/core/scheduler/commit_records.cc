@@ -61,19 +61,31 @@ Result<Bytes> CommitRecords::encode_prepared(crdt::Delta& update, KeyView key,
 }
 
 Status CommitRecords::add_record_to(std::optional<crdt::Delta>& update, KeyWaits::Waiter& last,
-                                    const CommitStep& step) {
+                                    CommitStep& step, Response& response) {
   const Key& home = last.request.key;
   const bool prepares = step.role == CommitRole::prepare;
   if (!term_.node.compatibility.allows(Feature::commits_across_groups))
     return {Errc::busy, kUpgradeIsUnknown};
   if (step.role > CommitRole::decide || (prepares ? step.peers.size() != 1 : step.peers.empty()))
     return {Errc::invalid, "a prepared group names one deciding group, which names all prepared groups"};
+  if (!step.parts.empty() && step.parts.size() != step.peers.size())
+    return {Errc::invalid, "a decision describes all its prepared groups, or none"};
   const Result<Key> key = record_key_of(home, name_of_transaction(last.request));
   if (!key) return key.error();
   if (entries_.contains(*key)) return {Errc::invalid, "the transaction has a record in this group already"};
+  step.stamp = std::max(canary("decision_ignores_prepares") ? crdt::Hlc() : step.stamp, term_.next_stamp());
+  Dot dot = term_.next_dot();
+  if (prepares && step.is_stamped) {
+    const PreparedState state{update ? Dot{dot.actor, dot.counter + 1} : Dot(), step.stamp};
+    response.values.insert(response.values.begin(), encode_versioned(kCommitVersion, state));
+  }
   if (prepares && !update) return ok();
   TransactionRecord record{term_.node.region, home, step.peers};
-  Dot dot = term_.next_dot();
+  if (!prepares) cuts_.begin_part(step.stamp);
+  if (!prepares && step.is_stamped) {
+    record.stamp = step.stamp;
+    record.parts = step.parts;
+  }
   const KeyClaim& claim = waits_.claim_of(last);
   if (prepares) {
     record.locked.assign(claim.keys().begin(), claim.keys().end());
@@ -94,14 +106,31 @@ Status CommitRecords::add_record_to(std::optional<crdt::Delta>& update, KeyWaits
   return ok();
 }
 
+// A region that has the decision can therefore complete every addition of the transaction.
+crdt::Prerequisites CommitRecords::prerequisites_of_decision(const CommitStep& step) const {
+  crdt::Prerequisites records;
+  for (size_t i = 0; i < step.parts.size(); ++i)
+    if (const auto& [record, kinds] = step.parts[i];
+        kinds.adds && record.counter != 0 && !canary("decision_passes_records"))
+      records.push_back({term_.node.topology.placement.partition_of_key(step.peers[i]), record});
+  return records;
+}
+
 void CommitRecords::note_logged(KeyWaits::Waiter& last, CommitStep&& step, const Dot& dot,
                                 GrantList& grants) {
   const Request& request = last.request;
   const Key key = record_key_of(request.key, name_of_transaction(request)).value();
   const bool decides = step.role == CommitRole::decide;
   OpenRecord& entry = entries_[key];
-  entry.settlement =
-      std::make_shared<Settlement>(Settlement{key, request.key, std::move(step.peers), decides});
+  entry.settlement = std::make_shared<Settlement>(Settlement{key,
+                                                             request.key,
+                                                             std::move(step.peers),
+                                                             decides,
+                                                             step.is_stamped ? step.stamp : crdt::Hlc(),
+                                                             std::move(step.parts),
+                                                             {term_.partition.id, dot}});
+  entry.stamp = step.stamp;
+  entry.is_pending_decision = decides;
   entry.since = entry.due = term_.now();
   if (decides) return;
   entry.due = entry.due + kFirstInquiryAfter + term_.node.peers.distance() * 3 + extra_lease_of(request);
@@ -123,6 +152,7 @@ void CommitRecords::lock(OpenRecord& entry, std::shared_ptr<KeyClaim> claim, con
 // -- Following the stored records
 
 void CommitRecords::load() {
+  loaded_revision_ = term_.node.revision.number;
   if (canary("election_forgets_prepared")) return;
   for (const auto& [dot, write] : term_.partition.conditional.pending()) {
     const bool is_wide = term_.node.topology.placement.is_wide(write.key, write.more_keys);
@@ -139,16 +169,34 @@ void CommitRecords::load() {
     if (!entries_.contains(key)) read_entry(key);
 }
 
+// Once a region is gone, all other regions have the same updates of it, and so come to the same outcome.
+bool CommitRecords::may_end(const TransactionRecord& record) const {
+  const NodeState& node = term_.node;
+  return record.region == node.region ||
+         (node.revision.step_of(record.region) == topology::RegionStep::gone && node.region_serves() &&
+          !canary("gone_region_keeps_records"));
+}
+
 void CommitRecords::read_entry(KeyView key) {
-  std::optional<StoredRecord> stored = read_record(term_.node, term_.partition, key);
+  std::optional<StoredRecord> stored = read_record(term_.partition, key);
   erase(key);
-  if (!stored) return;
+  if (!stored || !may_end(stored->record)) return;
   TransactionRecord& record = stored->record;
+  const bool is_own = record.region == term_.node.region;
+  // The updates of a gone region are not streamed, so they need no prerequisites. A decision without a
+  // timestamp may stem from a region that left long ago, and its updates would now revive old values.
+  if (!is_own) record.parts.clear();
+  if (!is_own && record.is_decision() && record.stamp == crdt::Hlc{}) record.peers.clear();
   OpenRecord& entry = entries_[Key(key)];
   entry.since = entry.due = term_.now();
-  entry.settlement = std::make_shared<Settlement>(
-      Settlement{Key(key), record.home, std::move(record.peers), record.is_decision()});
-  if (record.is_decision()) return;
+  entry.settlement = std::make_shared<Settlement>(Settlement{Key(key),
+                                                             record.home,
+                                                             std::move(record.peers),
+                                                             record.is_decision(),
+                                                             record.stamp,
+                                                             std::move(record.parts),
+                                                             {term_.partition.id, stored->dot}});
+  if (record.is_decision() || !is_own) return;
   auto claim = std::make_shared<KeyClaim>(waits_.locks().claims, record.home, record.is_wide);
   for (const Key& locked : record.locked) claim->add(locked);
   if (record.locked.empty()) claim->add_whole_group();
@@ -158,6 +206,7 @@ void CommitRecords::read_entry(KeyView key) {
 void CommitRecords::erase(KeyView key) {
   const auto at = entries_.find(key);
   if (at == entries_.end()) return;
+  cuts_.lose_part(key);
   if (const OpenRecord& entry = at->second; entry.claim) {
     entry.claim->set_state(KeyClaim::State::unlisted);
     term_.reserved_dots.erase(entry.reserved);
@@ -184,11 +233,26 @@ void CommitRecords::report_if_due(KeyView key) {
 }
 
 void CommitRecords::note_committed(KeyView key) {
-  if (entries_.contains(key)) report_if_due(key);
+  const auto at = entries_.find(key);
+  if (at == entries_.end()) return;
+  if (OpenRecord& entry = at->second; std::exchange(entry.is_pending_decision, false))
+    cuts_.end_part(key, entry.stamp, entry.settlement->decision.dot);
+  report_if_due(key);
+}
+
+std::vector<FeedCuts::OpenPart> CommitRecords::open_parts() const {
+  std::vector<FeedCuts::OpenPart> parts;
+  for (const auto& [key, entry] : entries_)
+    if (entry.claim || entry.is_pending_decision) parts.push_back({key, entry.stamp});
+  return parts;
 }
 
 void CommitRecords::tick() {
   settle_deferred();
+  const topology::Revision& revision = term_.node.revision;
+  if (loaded_revision_ != revision.number && !revision.regions.empty() &&
+      check_is_not_merging(term_.partition))
+    load();
   if (term_.now() < next_look_ || (entries_.empty() && term_.partition.reserved_dots.empty())) return;
   next_look_ = term_.now() + kSettledAgainEvery;
   std::vector<Key> due;
@@ -207,7 +271,7 @@ void CommitRecords::fill_lost_reservations() {
     if (clock.contains(dot)) return true;
     const Dot record_dot{dot.actor, dot.counter + 1};
     return !term_.reserved_dots.contains(dot) && clock.contains(record_dot) && !is_changing(key) &&
-           !read_record(term_.node, term_.partition, key) && remove(key, record_dot, 1, dot).has_value();
+           !read_record(term_.partition, key) && remove(key, record_dot, 1, dot).has_value();
   });
 }
 
@@ -225,7 +289,7 @@ std::optional<CommitRecords::Undecided> CommitRecords::oldest_undecided() const 
 
 bool CommitRecords::may_write() const { return term_.may_enter() && term_.quorum.reaches(); }
 
-void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant deadline) {
+void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant deadline, const Admit& admit) {
   using enum SettleAction;
   const auto reply = [&](const Status& done) {
     term_.replies.send(to, done ? Response() : rejected(done.error()));
@@ -239,6 +303,9 @@ void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant de
   if (action == unlock || action == abort) waits_.locks().drop_hold(request.key, request.value);
   const Result<Key> key = record_key_of(request.key, request.value);
   if (action == unlock || !key) return reply(ok());
+  Ending ending =
+      decode_ending(action == apply || action == forget ? BytesView(request.value).substr(kTransactionIdBytes)
+                                                        : BytesView());
   const bool may_get_record = action == inquire && !canary("inquiry_ignores_lock") &&
                               waits_.locks().is_locked_by(request.key, transaction_id_in(*key));
   if (may_get_record || !term_.verdicts.all_held() || is_changing(*key)) {
@@ -246,27 +313,63 @@ void CommitRecords::settle(const Request& request, const ReplyTo& to, Instant de
     if ((action == apply || action == abort) && at != entries_.end() && at->second.claim &&
         !canary("outcome_awaits_repetition")) {
       at->second.deferred = action;
+      at->second.deferred_ending = std::move(ending);
       has_deferred_ = true;
     }
     return reply({Errc::busy, kRecordIsChanging});
   }
   // The reply waits for the record's uncommitted updates, among which is any earlier apply.
-  const auto answer = [&](bool found) {
-    reads_.answer({.op = Op::settle, .key = *key, .r = request.r}, to, deadline, {.found = found});
+  const auto answer = [&](Response&& response) {
+    if (term_.is_damaged()) return reply({Errc::unavailable, kBeingRepaired});
+    reads_.answer({.op = Op::settle, .key = *key, .r = request.r}, to, deadline, std::move(response));
   };
-  // A decision names all groups of its transaction, so reading it for each of them would take quadratic time.
-  if (const auto at = entries_.find(*key); action == inquire && at != entries_.end() && !at->second.claim)
-    return answer(true);
-  const std::optional<StoredRecord> stored = read_record(term_.node, term_.partition, *key);
+  if (action == inquire) return answer(answer_to_inquiry(*key));
+  std::optional<StoredRecord> stored = read_record(term_.partition, *key);
   if (term_.is_damaged()) return reply({Errc::unavailable, kBeingRepaired});
   if (!stored) erase(*key);
-  if (action == inquire || (action == apply && !stored)) return answer(stored.has_value());
+  if (action == apply && !stored) return answer({});
   if (!stored || stored->record.is_decision() != (action == forget)) return reply(ok());
+  if (stored->record.region != term_.node.region) {
+    const Status ended = end_departed(*key, *stored, *action, admit);
+    return ended ? answer({}) : reply(ended);
+  }
   if (action != apply)
     return reply(remove(*key, stored->dot, stored->chunks,
-                        action == forget ? term_.next_dot() : reserved_dot_of(stored->dot)));
+                        action == forget ? term_.next_dot() : reserved_dot_of(stored->dot),
+                        ending.prerequisites));
   PendingAnswer pending = writes_.answer_to(request, to, deadline, {});
-  if (const Status applied = enter_prepared(*key, *stored, {&pending, 1}); !applied) reply(applied);
+  if (const Status applied = enter_prepared(*key, *stored, ending, {&pending, 1}); !applied) reply(applied);
+}
+
+// A decision names all groups of its transaction, so reading it for each of them would take quadratic time.
+// Another region's record counts even if this node has not yet heard that the region is gone.
+Response CommitRecords::answer_to_inquiry(KeyView key) {
+  const auto of_decision = [](crdt::Hlc stamp, bool moves, const crdt::Prerequisite& decision) {
+    return Response{
+        .found = true,
+        .value = encode(Ending{stamp, moves ? crdt::Prerequisites{decision} : crdt::Prerequisites()})};
+  };
+  if (const auto at = entries_.find(key); at != entries_.end() && at->second.settlement)
+    if (const Settlement& known = *at->second.settlement; known.is_decision && !known.peers.empty())
+      return of_decision(known.stamp, !known.parts.empty(), known.decision);
+  const std::optional<StoredRecord> stored = read_record(term_.partition, key);
+  if (!stored) erase(key);
+  if (!stored || !stored->record.is_decision()) return {.found = stored.has_value()};
+  const TransactionRecord& record = stored->record;
+  if (record.region != term_.node.region && record.stamp == crdt::Hlc{}) return {};
+  return of_decision(record.stamp, !record.parts.empty(), {term_.partition.id, stored->dot});
+}
+
+// The prepared update enters like any update of its region. A removal gets a dot of this region, because
+// another region may have applied the update under the reserved dot, and may not have passed it on yet.
+Status CommitRecords::end_departed(KeyView key, const StoredRecord& stored, SettleAction action,
+                                   const Admit& admit) {
+  if (!may_end(stored.record) || !may_write()) return {Errc::busy, kRecordIsChanging};
+  if (action != SettleAction::apply || term_.partition.data().clock().contains(reserved_dot_of(stored.dot)))
+    return remove(key, stored.dot, stored.chunks, term_.next_dot());
+  if (!admit(stored.record.update)) return {Errc::busy, kRecordIsChanging};
+  erase(key);
+  return ok();
 }
 
 void CommitRecords::settle_deferred() {
@@ -280,11 +383,12 @@ void CommitRecords::settle_deferred() {
     const auto at = entries_.find(key);
     if (at == entries_.end() || is_changing(key) || !may_write()) continue;
     const std::optional<SettleAction> action = std::exchange(at->second.deferred, std::nullopt);
-    const std::optional<StoredRecord> stored = read_record(term_.node, term_.partition, key);
+    const Ending ending = std::move(at->second.deferred_ending);
+    std::optional<StoredRecord> stored = read_record(term_.partition, key);
     if (term_.is_damaged() || !stored || stored->record.is_decision()) continue;
     // After a failure, the Settler's next request tries again.
     if (action == SettleAction::apply)
-      std::ignore = enter_prepared(key, *stored, {});
+      std::ignore = enter_prepared(key, *stored, ending, {});
     else if (action == SettleAction::abort)
       std::ignore = remove(key, stored->dot, stored->chunks, reserved_dot_of(stored->dot));
   }
@@ -292,10 +396,13 @@ void CommitRecords::settle_deferred() {
 
 // The update is unconditional, because its outcome is certain. If it is lost in a failover, the record stays,
 // and the next coordinator enters the same update again.
-Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored,
+Status CommitRecords::enter_prepared(KeyView key, StoredRecord& stored, const Ending& ending,
                                      std::span<PendingAnswer> answers) {
-  const Bytes& bytes = stored.record.update;
+  Bytes& bytes = stored.record.update;
   if (!may_write()) return {Errc::busy, kRecordIsChanging};
+  // The first prerequisite is the decision. It always fits, because the record was larger.
+  if (!crdt::add_prerequisites(ending.prerequisites, bytes) && !ending.prerequisites.empty())
+    std::ignore = crdt::add_prerequisites({ending.prerequisites.front()}, bytes);
   const Result<crdt::Delta> update = term_.partition.decode(bytes);
   if (!update) return update.error();
   const auto at = entries_.find(key);
@@ -306,8 +413,11 @@ Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored,
   const bool has_seen_all = !may_miss_expired && at != entries_.end() && at->second.syncs == term_.syncs &&
                             (!at->second.claim->has_met_arrival || canary("prepared_update_stays_fresh"));
   const Epoch epoch = has_seen_all || !term_.epoch.made(update->dot()) ? Epoch() : kLoneEpoch;
+  const crdt::Hlc stamp = ending.stamp == crdt::Hlc{} ? term_.next_stamp() : ending.stamp;
+  cuts_.begin_part(stamp);
   const Update entering{update->key, update->dot(), {term_.next_stamp(), {}, bytes, epoch}, &*update};
   if (committer_.commit(entering, answers) != Merged::merged) return {Errc::busy, kRecordIsChanging};
+  cuts_.end_part(key, stamp, update->dot());
   GrantObserver* observer = term_.work.grant_observer;
   if (observer != nullptr && at != entries_.end() && !at->second.grants.empty())
     observer->after_grants(term_.partition, term_.epoch, update->dot(), std::move(at->second.grants));
@@ -315,12 +425,14 @@ Status CommitRecords::enter_prepared(KeyView key, const StoredRecord& stored,
   return ok();
 }
 
-Status CommitRecords::remove(KeyView key, const Dot& record_dot, size_t chunks, const Dot& dot) {
+Status CommitRecords::remove(KeyView key, const Dot& record_dot, size_t chunks, const Dot& dot,
+                             const crdt::Prerequisites& prerequisites) {
   const crdt::Delta removal = removal_of_record(key, record_dot, chunks, dot);
-  const Bytes bytes = crdt::encode(removal);
-  if (!may_write() ||
+  Bytes bytes = crdt::encode(removal);
+  if (!may_write() || !crdt::add_prerequisites(prerequisites, bytes) ||
       committer_.commit({key, dot, {term_.next_stamp(), {}, bytes}, &removal, false}) != Merged::merged)
     return {Errc::busy, kRecordIsChanging};
+  cuts_.drop_part(key);
   erase(key);
   return ok();
 }

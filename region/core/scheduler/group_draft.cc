@@ -181,9 +181,12 @@ void GroupDraft::apply(const Request& write, crdt::Mutation& mutation) {
 
 void GroupDraft::note_write(const Request& write) {
   account(*latest_);
-  if (clears_any_list(write, latest_->draft->stamp(), stored_.lead()))
-    latest_->deleted_by = arg::OfRenamedKey::of(write) ? 0 : program_;
+  const bool clears = clears_any_list(write, latest_->draft->stamp(), stored_.lead());
+  if (clears) latest_->deleted_by = arg::OfRenamedKey::of(write) ? 0 : program_;
   if (!latest_->draft->has_writes()) return;
+  const bool only_removes = clears || has_trait(write.op, op_table::kRemoves | op_table::kConsumes);
+  kinds_.removes |= only_removes || has_trait(write.op, op_table::kRemovesIfEmpty);
+  kinds_.adds |= !only_removes && write.op != Op::expire;
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) = true;
 }
 

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "region/core/scheduler/key_draft.h"
+#include "region/request/request_commit.h"
 
 namespace atolldb::region {
 
@@ -103,6 +104,8 @@ class GroupDraft {
   // the writes are kept, the caller then has to perform those in `repeated` again.
   bool end_savepoint(bool keeps, size_t& rows_left, std::list<Request>& repeated);
   bool has_writes() const { return savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes; }
+  // The kinds include writes that were rolled back, and writes without effect on a key that has changed.
+  WriteKinds write_kinds() const { return kinds_; }
   bool needs_several_updates() const { return needing_several_ > 0; }
   bool has_overtaken_blocked() const { return gate_ != nullptr && gate_->has_overtaken_blocked(); }
   void begin_bundle_step() {
@@ -187,6 +190,7 @@ class GroupDraft {
   uint64_t passed_ = 0;
   uint64_t program_ = 1;
   std::optional<uint64_t> expires_ms_;
+  WriteKinds kinds_;
   bool has_writes_ = false, is_blocked_ = false, shares_rows_ = false, has_advanced_ = false;
 };
 

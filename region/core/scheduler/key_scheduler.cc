@@ -64,7 +64,8 @@ KeyScheduler::KeyScheduler(Term& term, Committer& committer, ReadPath& reads, Wr
       writes_(writes),
       execute_(std::move(execute)),
       waits_(term.node, term.work, term.partition, term.quorum, term.verdicts, term.replies),
-      records_(term, waits_, committer, writes, reads),
+      cuts_(term, reads, [this] { return records_.open_parts(); }),
+      records_(term, waits_, committer, writes, reads, cuts_),
       snapshot_reads_(term.node, term.work, term.partition, term.replies) {}
 
 // -- When batches run
@@ -106,6 +107,7 @@ void KeyScheduler::take_turn(const ScriptTurns::Turn& turn) {
 
 void KeyScheduler::expire(Errc code, const char* why, Instant due) {
   waits_.expire(code, why, due);
+  cuts_.expire(code, why, due);
   snapshot_reads_.expire(
       code, code == Errc::timeout ? "the request timed out during large reads of its key" : why, due);
 }
@@ -458,7 +460,8 @@ void KeyScheduler::pause(const Key& key, KeyWaits::Waiter& first) {
 
 // Hands a batch's update to the Committer, and answers its requests. A request that has only read waits for
 // the update, too, because it may have seen the writes of the other requests.
-void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants) {
+void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants,
+                          const crdt::Prerequisites& prerequisites) {
   const auto refuse_all = [&](const Error& error) {
     for (const Finished& one : all) waits_.refuse(one.waiter, error);
   };
@@ -475,8 +478,10 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
   }
   const auto is_late = [this](const Finished& one) { return may_be_cancelled(term_, one.waiter.request); };
   if (update && std::ranges::any_of(all, is_late)) return refuse_all({Errc::busy, kIdMayBeCancelled});
-  const Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
+  Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
   if (!encoded) return refuse_all(encoded.error());
+  if (!prerequisites.empty() && !crdt::add_prerequisites(prerequisites, *encoded))
+    return refuse_all({Errc::too_large, "the transaction's update is too large: send it in smaller parts"});
   if (encoded->size() >= kSlowCommitBytesMin) {
     term_.work.large_updates.note(term_.now(), encoded->size() / LargeUpdates::kBytesLikeRow);
     for (Finished& one : all) extend_deadline(term_.node, term_.work, one.waiter);

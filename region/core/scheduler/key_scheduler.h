@@ -41,8 +41,10 @@ class KeyScheduler {
   const KeyWaits& waits() const { return waits_; }
   CommitRecords& records() { return records_; }
   const CommitRecords& records() const { return records_; }
+  FeedCuts& cuts() { return cuts_; }
   bool is_idle() const {
-    return waits_.empty() && !waits_.locks().holds_any() && snapshot_reads_.empty() && records_.empty();
+    return waits_.empty() && !waits_.locks().holds_any() && snapshot_reads_.empty() && records_.empty() &&
+           cuts_.empty();
   }
 
   // Returns false for a plain request that need not wait. Any other request is queued, run or refused here.
@@ -95,7 +97,8 @@ class KeyScheduler {
   void submit_with_record(Finished& last, CommitStep&& step, std::optional<crdt::Delta>&& update,
                           GrantList& grants);
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
-  void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants = nullptr);
+  void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants = nullptr,
+              const crdt::Prerequisites& prerequisites = {});
   void forget_committed_parts();
   void read_snapshot(const Key& key);
 
@@ -104,6 +107,7 @@ class KeyScheduler {
   WritePath& writes_;
   const KeyWaits::Execute execute_;
   KeyWaits waits_;
+  FeedCuts cuts_;
   CommitRecords records_;
   SnapshotReads snapshot_reads_;
   // The last part of a split transaction unlocks its key, but reaches the rows only when it is committed. No

@@ -108,7 +108,9 @@ void KeyScheduler::grant_lock(Finished& part, const KeyBatch& open) {
     append_big_endian(name, (canary("grants_are_equal") ? 0 : term_.work.prng.next()) | 1);
   const bool has_writes = open.batch.draft().has_writes();
   const LockState state{name.substr(kTransactionIdBytes), has_writes ? 1 + open.batch.memory_bytes() : 0,
-                        open.batch.reply_bytes()};
+                        open.batch.reply_bytes(),
+                        term_.node.compatibility.allows(Feature::transaction_stamps),
+                        term_.node.has_other_regions() ? open.batch.draft().write_kinds() : WriteKinds()};
   part.response.values.push_back(encode_versioned(kCommitVersion, state));
   waits_.locks().grant_hold(request, std::move(name), has_writes);
 }
@@ -118,7 +120,7 @@ void KeyScheduler::submit_with_record(Finished& last, CommitStep&& step, std::op
                                       GrantList& grants) {
   if (update && takes_only_removals() && !crdt::only_removes(*update))
     return waits_.refuse(last.waiter, {Errc::full, writes_.why_no_room()});
-  if (const Status added = records_.add_record_to(update, last.waiter, step); !added)
+  if (const Status added = records_.add_record_to(update, last.waiter, step, last.response); !added)
     return waits_.refuse(last.waiter, added.error());
   // A sender guards nothing once its topology says N = 1, which may be before this node hears of the change.
   // If an election supersedes an unguarded record, that record stays in the conflict journal for ever.
@@ -131,7 +133,8 @@ void KeyScheduler::submit_with_record(Finished& last, CommitStep&& step, std::op
     request.attempt = 1;
   }
   const std::optional<Dot> dot = update ? std::optional(update->dot()) : std::nullopt;
-  finish({&last, 1}, std::move(update), step.role == CommitRole::decide ? &grants : nullptr);
+  finish({&last, 1}, std::move(update), step.role == CommitRole::decide ? &grants : nullptr,
+         records_.prerequisites_of_decision(step));
   if (dot && term_.next_dot() > *dot) records_.note_logged(last.waiter, std::move(step), *dot, grants);
 }
 

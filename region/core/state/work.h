@@ -42,14 +42,7 @@ namespace atolldb::region {
 class GrantObserver;
 struct KeyBatch;
 class KeyObserver;
-
-// The record of a transaction across groups, as its coordinator describes it to the Settler (rule 108).
-struct Settlement {
-  Key key;                 // This is the key of the record.
-  Key home;                // Requests to the record's group have this key.
-  std::vector<Key> peers;  // These are the prepared groups of a decision, or else the deciding group.
-  bool is_decision = false;
-};
+struct Settlement;
 
 struct Work {
   explicit Work(uint64_t seed) : prng(seed) { out.report_to(answers, writes); }

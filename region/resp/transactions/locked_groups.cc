@@ -302,7 +302,7 @@ void LockedGroups::add_watches(Request& request, const Participant& participant)
 
 // Each request says how many requests have run on the draft, so a delayed request cannot change it unnoticed.
 Request LockedGroups::request_for(const Participant& participant, GroupCall&& call,
-                                  const region::CommitStep& step) const {
+                                  region::CommitStep step) const {
   Request request = call.next_request();
   // An older coordinator would let a read pass the locks of other transactions.
   request.op = participant.commands->writes || !has_two_phases_ ? Op::transaction : Op::transaction_read;
@@ -311,8 +311,8 @@ Request LockedGroups::request_for(const Participant& participant, GroupCall&& ca
   region::arg::PartsBefore::set(request, participant.parts);
   region::arg::Resp3::set(request, protocol_ == Protocol::resp3);
   request.args.back() = id_;
-  if (has_two_phases_)
-    set_commit_step(request, id_ + participant.lock.grant, {step.role, extra_lease_ms_, step.peers});
+  step.extra_lease_ms = extra_lease_ms_;
+  if (has_two_phases_) set_commit_step(request, id_ + participant.lock.grant, step);
   if (participant.is_wide())
     open_to_groups(request, context_.plan, participant.groups, context_.rights);
   else

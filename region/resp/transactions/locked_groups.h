@@ -85,8 +85,7 @@ class LockedGroups {
   Task<> run_combining(Conversation& c, std::span<const uint32_t> indexes, bool counts_commands);
   std::vector<Carrier> next_round(std::span<Combining> commands);
   bool deliver(const Carrier& carrier, Response&& response);
-  Request request_for(const Participant& participant, GroupCall&& call,
-                      const region::CommitStep& step = {}) const;
+  Request request_for(const Participant& participant, GroupCall&& call, region::CommitStep step = {}) const;
   Request next_part(Participant& participant, uint32_t before,
                     std::span<const Conversation::Asked> inner = {});
   Request request_to_unlock(const Participant& participant, region::SettleAction action) const;

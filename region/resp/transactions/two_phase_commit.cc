@@ -6,6 +6,7 @@
 //    prepared participants apply their updates, so the transaction no longer depends on this node.
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -19,23 +20,59 @@ namespace {
 
 bool has_draft_writes(const Participant& participant) { return participant.lock.update_bytes > 0; }
 
-// The largest update decides, because a prepared update is logged twice. Among small updates, the participant
-// at which rivals wait decides, because the decider is unlocked one commit earlier than the others.
-Participant* choose_decider(LockedGroups& locked) {
+// A transaction moves data if one participant removes some, and another participant adds some (rule 117).
+bool moves_data(const LockedGroups& locked) {
+  size_t adding = 0, removing = 0, changing = 0;
+  for (const Participant& participant : locked.participants) {
+    const auto [adds, removes] = participant.lock.kinds;
+    adding += adds ? 1 : 0;
+    removing += removes ? 1 : 0;
+    changing += adds || removes ? 1 : 0;
+  }
+  return adding > 0 && removing > 0 && changing > 1;
+}
+
+// Other regions apply the decision first, so a move is decided where data arrives. Apart from that, the
+// largest update decides, because a prepared update is logged twice. Among small updates, the participant at
+// which rivals wait decides, because the decider is unlocked one commit earlier than the others.
+Participant* choose_decider(LockedGroups& locked, bool is_move) {
   constexpr uint64_t kSmallUpdateBytesMax = 256U << 10;
-  Participant& largest = *std::ranges::max_element(
-      locked.participants, {}, [](const Participant& participant) { return participant.lock.update_bytes; });
-  if (Participant* awaited = locked.first_awaited;
-      awaited != nullptr && has_draft_writes(*awaited) && largest.lock.update_bytes <= kSmallUpdateBytesMax)
-    return awaited;
-  return has_draft_writes(largest) ? &largest : nullptr;
+  const auto rank = [goes_by_kinds = is_move && !canary("source_decides_move")](const Participant& one) {
+    const region::WriteKinds kinds = goes_by_kinds ? one.lock.kinds : region::WriteKinds();
+    return std::tuple(has_draft_writes(one), kinds.only_adds(), kinds.adds);
+  };
+  Participant& best = *std::ranges::max_element(locked.participants, {}, [&](const Participant& one) {
+    return std::pair(rank(one), one.lock.update_bytes);
+  });
+  if (!has_draft_writes(best)) return nullptr;
+  Participant* const awaited = locked.first_awaited;
+  const bool is_small = best.lock.update_bytes <= kSmallUpdateBytesMax;
+  return awaited != nullptr && is_small && rank(*awaited) == rank(best) ? awaited : &best;
+}
+
+// Removes the state from the response of a prepared participant, and adds it to the step of the decision.
+Status take_prepared_state(Participant& prepared, bool is_move, region::CommitStep& deciding) {
+  std::vector<Bytes>& values = prepared.response->values;
+  const auto state = region::decode_versioned<region::PreparedState>(
+      region::kCommitVersion, values.empty() ? BytesView() : values.front(), "a prepared update");
+  if (!state) return state.error();
+  values.erase(values.begin());
+  deciding.stamp = std::max(deciding.stamp, state->stamp);
+  if (is_move) deciding.parts.push_back({state->record, prepared.lock.kinds});
+  return ok();
 }
 
 // Only the outcome of the decision can be unknown, because nothing takes effect without it.
-Task<> decide(Conversation& c, LockedGroups& locked, Participant& decider) {
-  region::CommitStep step;
-  for (const Participant& participant : locked.participants)
-    if (participant.may_be_prepared) step.peers.emplace_back(participant.commands->key);
+Task<> decide(Conversation& c, LockedGroups& locked, Participant& decider, bool is_stamped, bool is_move) {
+  region::CommitStep step{.is_stamped = is_stamped};
+  for (Participant& participant : locked.participants) {
+    if (!participant.may_be_prepared) continue;
+    step.peers.emplace_back(participant.commands->key);
+    if (const Status taken = is_stamped ? take_prepared_state(participant, is_move, step) : ok(); !taken) {
+      locked.failure = region::rejected(taken.error());
+      co_return;
+    }
+  }
   if (!step.peers.empty()) step.role = region::CommitRole::decide;
   Request request = locked.last_request(decider, step);
   Response decided = co_await c.ask(std::move(request));
@@ -48,8 +85,11 @@ Task<> decide(Conversation& c, LockedGroups& locked, Participant& decider) {
 }  // namespace
 
 Task<> commit_in_two_phases(Conversation& c, LockedGroups& locked) {
-  Participant* const decider = choose_decider(locked);
-  region::CommitStep preparing{region::CommitRole::prepare};
+  const bool is_stamped =
+      std::ranges::all_of(locked.participants, [](const Participant& one) { return one.lock.takes_stamps; });
+  const bool is_move = is_stamped && moves_data(locked);
+  Participant* const decider = choose_decider(locked, is_move);
+  region::CommitStep preparing{.role = region::CommitRole::prepare, .is_stamped = is_stamped};
   if (decider != nullptr) preparing.peers.emplace_back(decider->commands->key);
   std::vector<Participant*> asked;
   std::vector<Request> requests;
@@ -61,7 +101,7 @@ Task<> commit_in_two_phases(Conversation& c, LockedGroups& locked) {
   }
   std::vector<Response> responses = co_await c.ask_all(std::move(requests));
   for (size_t i = 0; i < asked.size(); ++i) locked.accept_last(*asked[i], std::move(responses[i]));
-  if (decider != nullptr && !locked.has_failed()) co_await decide(c, locked, *decider);
+  if (decider != nullptr && !locked.has_failed()) co_await decide(c, locked, *decider, is_stamped, is_move);
   if (!locked.has_failed()) co_return;
   for (Participant& participant : locked.participants) participant.response.reset();
 }

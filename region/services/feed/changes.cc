@@ -1,6 +1,7 @@
 #include "region/services/feed/changes.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/encoding/digest.h"
@@ -20,7 +21,12 @@ struct ChangeOptions {
   uint8_t database_plus_one = 0;
   bool names_only = false;
   uint32_t page_size = kChangesMax;
-  void fields(auto& io) { io(database_plus_one, names_only, page_size); }
+  crdt::Hlc cut = {};
+  bool skips_expiries = false;
+  void fields(auto& io) {
+    io(database_plus_one, names_only, page_size);
+    io.behind(cut != crdt::Hlc{} || skips_expiries, cut, skips_expiries);
+  }
 };
 
 struct EncodedChange {
@@ -124,7 +130,7 @@ Result<FeedCursor> decode_feed_cursor(BytesView bytes) {
 Request changes_request(const Key& routing_key, const ChangeQuery& query) {
   Request request{.op = Op::changes, .key = routing_key, .value = query.prefix, .args = {query.cursor}};
   const ChangeOptions options{static_cast<uint8_t>(query.database ? *query.database + 1 : 0),
-                              query.names_only, query.page_size};
+                              query.names_only, query.page_size, query.cut, query.skips_expiries};
   crdt::encode_typed(kFeedVersion, options, request.args.emplace_back());
   return request;
 }
@@ -139,7 +145,9 @@ Result<ChangeQuery> change_query_of(const Request& request) {
   ChangeQuery query{.cursor = request.args[0],
                     .prefix = request.value,
                     .names_only = options.names_only,
-                    .page_size = std::min(options.page_size, kChangesMax)};
+                    .page_size = std::min(options.page_size, kChangesMax),
+                    .cut = options.cut,
+                    .skips_expiries = options.skips_expiries};
   if (options.database_plus_one > 0) query.database = static_cast<uint8_t>(options.database_plus_one - 1);
   return query;
 }
@@ -157,24 +165,52 @@ Response response_of(const ChangePage& page) {
   return response;
 }
 
-Result<ChangePage> change_page_of(const Response& response) {
-  EncodedChangePage encoded;
+namespace {
+Result<ChangePage> decode_page_head(const Response& response, EncodedChangePage& encoded) {
   const BytesView bytes = response.values.empty() ? BytesView() : response.values.front();
   if (const Status read = decode_feed_message(bytes, "page of changes", encoded); !read) return read.error();
-  ChangePage page{.cursor = Bytes(encoded.cursor),
-                  .reset = encoded.reset,
-                  .behind = encoded.behind,
-                  .complete = encoded.complete,
-                  .time_ms = encoded.time_ms,
-                  .token = response.token,
-                  .has_all_shown = encoded.has_all_shown};
-  page.changes.reserve(encoded.changes.size());
+  return ChangePage{.cursor = Bytes(encoded.cursor),
+                    .reset = encoded.reset,
+                    .behind = encoded.behind,
+                    .complete = encoded.complete,
+                    .time_ms = encoded.time_ms,
+                    .token = response.token,
+                    .has_all_shown = encoded.has_all_shown};
+}
+}  // namespace
+
+Result<ChangePage> change_page_head_of(const Response& response) {
+  EncodedChangePage encoded;
+  return decode_page_head(response, encoded);
+}
+
+Result<ChangePage> change_page_of(const Response& response) {
+  EncodedChangePage encoded;
+  Result<ChangePage> page = decode_page_head(response, encoded);
+  if (!page) return page;
+  page->changes.reserve(encoded.changes.size());
   for (const EncodedChange& one : encoded.changes) {
     auto change = decode_change(one);
     if (!change) return change.error();
-    page.changes.push_back(std::move(*change));
+    page->changes.push_back(std::move(*change));
   }
   return page;
+}
+
+std::vector<Response> split_pages(Response&& response) {
+  std::vector<Bytes> pages = std::exchange(response.values, {});
+  std::vector<Response> responses(std::max<size_t>(pages.size(), 1), response);
+  for (size_t i = 0; i < pages.size(); ++i) responses[i].values.push_back(std::move(pages[i]));
+  return responses;
+}
+
+void put_cut_state(const CutState& state, Response& response) {
+  crdt::encode_typed(kFeedVersion, state, response.value);
+}
+
+CutState cut_state_of(const Response& response) {
+  CutState state;
+  return !response.value.empty() && decode_feed_message(response.value, "a cut", state) ? state : CutState();
 }
 
 }  // namespace atolldb::region

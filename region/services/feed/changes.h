@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "crdt/causality/dot_set.h"
+#include "crdt/causality/hlc.h"
 #include "crdt/deltas/piece.h"
 #include "crdt/rows/row_key.h"
 #include "region/request/request.h"
@@ -31,6 +32,22 @@ struct ChangeQuery {
   bool names_only = false;               // Every change has the kind `named`.
   // A page reads about this many keys and items. The default size grows while writers outpace the reader.
   uint32_t page_size = kChangesMax;
+  // If this is set, the coordinator waits for that time, and then sends the pages of a cut (CutState).
+  crdt::Hlc cut = {};
+  bool skips_expiries = false;  // The page omits the keys of which a part has expired without an update.
+};
+
+// A coordinator accepts a cut that lies at most this far ahead.
+inline constexpr uint64_t kCutAheadMsMax = 2'000;
+
+// Says which transactions across groups a copy of the partition holds after a response (rule 118). The
+// defaults stand for a coordinator that does not say.
+struct CutState {
+  crdt::Hlc latest = {};  // The copy has no part of a transaction with a later timestamp.
+  // The copy has this partition's parts of all transactions up to this timestamp.
+  crdt::Hlc closed{UINT64_MAX};
+  crdt::Hlc now = {};  // This is the coordinator's present time.
+  void fields(auto& io) { io(latest, closed, now); }
 };
 
 struct Change {
@@ -147,5 +164,11 @@ Result<ChangeQuery> change_query_of(const Request& request);
 Response response_of(const ChangePage& page);
 // Requires that the response is `done`. Fails with Errc::corrupt or Errc::version.
 Result<ChangePage> change_page_of(const Response& response);
+// Works like change_page_of(), but leaves the changes out.
+Result<ChangePage> change_page_head_of(const Response& response);
+// The response to a cut has several pages. Returns one response for each, in their order.
+std::vector<Response> split_pages(Response&& response);
+void put_cut_state(const CutState& state, Response& response);
+CutState cut_state_of(const Response& response);
 
 }  // namespace atolldb::region

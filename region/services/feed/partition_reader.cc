@@ -148,13 +148,13 @@ bool PartitionReader::is_dumping() const {
   return options_.dumps && at_.stage != Stage::following && at_.stage != Stage::dumped;
 }
 
-Request PartitionReader::request(Instant now) {
+Request PartitionReader::request(Instant now, crdt::Hlc cut) {
   asked_at_ = now;
   Request out = at_.stage == Stage::dumping
                     ? dump_request(routing_key_, {at_.dump_cursor, options_.prefix, options_.database,
                                                   std::min(options_.page_size, kDumpKeysMax)})
                     : changes_request(routing_key_, {at_.cursor, options_.prefix, options_.database,
-                                                     options_.names_only, options_.page_size});
+                                                     options_.names_only, options_.page_size, cut});
   out.session = true;
   return out;
 }

@@ -81,7 +81,8 @@ class PartitionReader {
 
   // Returns the time for the next request. An earlier request does no harm.
   Instant due() const { return due_; }
-  Request request(Instant now);
+  // The response to a request with a `cut` has to pass split_pages().
+  Request request(Instant now, crdt::Hlc cut = {});
   // Returns nothing if the response means nothing for the copy. An error is final.
   Result<std::optional<FeedStep>> receive(const Response& response, Instant now);
 

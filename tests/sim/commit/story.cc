@@ -11,6 +11,7 @@
 #include "crdt/base/transaction_records.h"
 #include "region/core/replica/transaction_record.h"
 #include "region/request/request_receipt.h"
+#include "tests/sim/commit/cut_reader.h"
 #include "tests/sim/commit/redis_batch.h"
 #include "tests/sim/commit/serial_order.h"
 #include "tests/sim/redis_client.h"
@@ -36,6 +37,12 @@ class CommitStory {
       if (dice_.chance(kBurstsAtFaults, std::max<uint64_t>(kBurstsAtFaults, plan.faults.size())))
         burst(fault.at - below(commit_time),
               fault.a < world.machines() && dice_.chance(3, 4) ? world.region_of(fault.a) : any_region());
+    for (const PlannedFault& fault : plan.faults)
+      if (fault.kind == FaultKind::give_up_region) prepare_for_loss(fault.a, fault.at);
+    if (plan.world.feed_bytes_max > 0 && has_right_clocks(plan))
+      world.at(kPlanBegins, [this, at = any_region()] {
+        cuts_.emplace(world_, at, kPrefix, plan_.ends, std::bind_front(&CommitStory::judge_cut, this, at));
+      });
   }
 
   Verdict finish() {
@@ -47,6 +54,8 @@ class CommitStory {
         judge(at);
       }
       expect_no_leftovers();
+      for (uint32_t at = 0; at < plan_.world.regions; ++at)
+        if (faults_.lost(at) && !faults_.awaits_lost_region()) judge_survivors(at);
     });
     if (wrong) verdict_.fail(*wrong);
     return verdict_;
@@ -61,6 +70,10 @@ class CommitStory {
     std::optional<Family> token = {};       // The transaction adds its name to this family.
     bool writes_large_values = false, is_audit = false;
     std::map<Bytes, std::vector<Bytes>> reads = {};
+  };
+  struct Look {
+    uint32_t at, in;
+    Sent sent;
   };
   static constexpr int kRandomBursts = 8, kBurstsAtFaults = 16;
   static constexpr uint32_t kLists = 4, kAccounts = 3, kKeysOfFamily = 3;
@@ -129,6 +142,51 @@ class CommitStory {
         world_.at(world_.now() + Duration::micros(1), [=, this] { step(at, further_steps - 1); });
     };
     send(at, sent, batch, go_on, crowd);
+  }
+
+  // The region makes some tokens, which the other regions look at. It then moves them until it is lost.
+  void prepare_for_loss(uint32_t at, Instant lost_at) {
+    const auto before_loss = [=, this](int64_t from_ms, int64_t until_ms) {
+      return std::max(kPlanBegins,
+                      lost_at - Duration::millis(until_ms) - below(Duration::millis(from_ms - until_ms)));
+    };
+    for (int left = 3; left > 0; --left) burst(before_loss(4'000, 2'000), at);
+    for (uint32_t other = 0; other < plan_.world.regions; ++other)
+      if (other != at) world_.at(before_loss(1'000, 300), [=, this] { look_at_tokens(at, other); });
+    for (int left = 8; left > 0; --left)
+      world_.at(before_loss(dice_.chance(1, 2) ? 1'000 : 200, 0), [=, this] { move_tokens(at); });
+    world_.at(lost_at + Duration::millis(500), [=, this] { note_syncs_from(at); });
+  }
+
+  void move_tokens(uint32_t at) {
+    if (faults_.absent(at)) return;
+    Sent& sent = begin(at);
+    RedisBatch batch;
+    batch.begin_transaction();
+    for (uint64_t left = 1 + dice_.below(3); left > 0; --left) move_token(batch, at);
+    send(at, sent, batch, [] {});
+  }
+
+  // A client of the region `in` reads the keys of the region `at`.
+  const Sent& look_at_tokens(uint32_t at, uint32_t in) {
+    Sent& look =
+        looks_.emplace_back(Look{at, in, {{prefix_of(at) + "look", world_.now(), world_.now()}}}).sent;
+    RedisBatch batch;
+    audit(batch, look, at);
+    if (faults_.absent(in))
+      look.lists.outcome = Outcome::rejected;
+    else
+      send(in, look, batch, [] {});
+    return look;
+  }
+
+  // A sync carries no prerequisites, so it can bring a removal without its addition.
+  void note_syncs_from(uint32_t at) {
+    for (const Update& update : world_.facts().updates())
+      for (uint32_t other = 0; other < plan_.world.regions; ++other)
+        if (update.region == at && other != at && update.key.find(kPrefix) != Bytes::npos &&
+            world_.facts().brought_by_syncs(other, update.partition).contains(update.dot))
+          synced_from_.insert(at);
   }
 
   Sent& begin(uint32_t at) {
@@ -376,10 +434,55 @@ class CommitStory {
       expect_in((seen.reads.at(key.bytes()).front() != "0") == has_large_values, key, "a wrong length");
   }
 
-  // The records of a lost region stay, because only that region could end their transactions.
+  void judge_cut(uint32_t at, const CutReader::Keys& keys) {
+    std::map<Bytes, Bytes> names;
+    for (uint64_t number = 0; number < kLists; ++number)
+      for (const Bytes& words : words_of(keys, list(at, number)))
+        names[list(at, number).bytes()] += " " + words + " ";
+    for (const Sent& sent : sent_[at]) {
+      const auto has_name = [&](const Bytes& key) {
+        return names[key].contains(" " + sent.lists.name + " ");
+      };
+      if (std::ranges::any_of(sent.lists.appended_to, has_name) &&
+          !std::ranges::all_of(sent.lists.appended_to, has_name))
+        verdict_.fail("at " + std::to_string(world_.now().ns / 1'000'000) + " ms, a cut shows a part of " +
+                      sent.lists.name);
+    }
+    world_.probes().hit(Probe::feed_cut);
+  }
+
+  static std::set<Bytes> tokens_in(const Sent& look, uint32_t at) {
+    std::set<Bytes> tokens;
+    for (const Family family : {members, queues, renamed})
+      for (uint64_t number = 0; number < kKeysOfFamily; ++number)
+        tokens.insert_range(look.reads.at(place(family, at, number).bytes()));
+    return tokens;
+  }
+
+  // If a second region is lost, it may take along what only that region had got of the first.
+  void judge_survivors(uint32_t at) {
+    std::set<Bytes> had;
+    uint32_t survivor = 0, lost = 0;
+    for (uint32_t other = 0; other < plan_.world.regions; ++other) {
+      lost += faults_.lost(other) ? 1 : 0;
+      if (!faults_.absent(other)) survivor = other;
+    }
+    for (const Look& look : looks_)
+      if (look.at == at && !faults_.absent(look.in) && look.sent.lists.outcome == Outcome::done)
+        had.merge(tokens_in(look.sent, at));
+    if (had.empty() || lost > 1 || synced_from_.contains(at)) return;
+    const Sent& last = look_at_tokens(at, survivor);
+    await([this] { return awaited_ == 0; }, "the look at a lost region's tokens does not end");
+    expect(last.lists.outcome == Outcome::done, "the tokens of a lost region cannot be read");
+    const std::set<Bytes> left = tokens_in(last, at);
+    for (const Bytes& token : had)
+      expect(left.contains(token), "the token " + token + " is lost with its region");
+    world_.probes().hit(Probe::moved_data_survived);
+  }
+
+  // The records of a lost region stay until that region is given up.
   void expect_no_leftovers() {
-    for (uint32_t at = 0; at < plan_.world.regions; ++at)
-      if (faults_.lost(at)) return;
+    if (faults_.awaits_lost_region()) return;
     for (uint32_t machine = 0; machine < world_.machines(); ++machine)
       await(
           [&] {
@@ -390,7 +493,7 @@ class CommitStory {
     for (const Update& update : world_.facts().updates())
       if (const Dot reserved = region::reserved_dot_of(update.dot);
           update.key.starts_with(kPrefix) && update.decided && update.kind != UpdateKind::superseded &&
-          reserved.counter > 0)
+          reserved.counter > 0 && !faults_.lost(update.region))
         expect(world_.facts().find(update.partition, reserved) != nullptr,
                "no update has the reserved dot " + to_string(reserved));
   }
@@ -402,6 +505,9 @@ class CommitStory {
   RedisClient redis_;
   int large_writes_left_ = has_room_for_large_values() && dice_.chance(1, 3) ? 1 : 0;
   std::vector<std::deque<Sent>> sent_{plan_.world.regions};
+  std::deque<Look> looks_;
+  std::set<uint32_t> synced_from_;
+  std::optional<CutReader> cuts_;
   size_t awaited_ = 0;
   Verdict verdict_{"two phases"};
 };

@@ -8,6 +8,8 @@
 // - The region's transactions and its plain commands are strictly serializable (serial_order.h).
 // - An audit, which reads all keys, shows the exact effects of the transactions whose names it shows.
 //   SMOVE, LMOVE and RENAMENX neither lose a token nor double it.
+// - A token that a surviving region has shown outlasts the region that has made it (rule 117).
+// - Each cut of the change feed has all of a transaction's names in its lists, or none (rule 118).
 // - After the faults, no record, lock or reserved dot is left.
 
 #include <functional>

@@ -232,6 +232,8 @@ class Recording {
     watch_clock();
     const std::optional<Instant> asked_at = reader_.complete_until();
     if (!asked_at || *asked_at < jumped_at_) return ok();
+    is_torn_ = !reader_.has_whole_transactions();
+    if (is_torn_) return ok();
     if (!next_base_.empty() && *asked_at >= base_ended_) {
       auto chain = watch_chain(arguments_.path, next_base_);
       if (!chain) return chain.error();
@@ -281,6 +283,10 @@ class Recording {
     if (const std::optional<Error> trouble = reader_.trouble({})) return trouble->message;
     if (resets_ > 0)
       return "the feed had a gap, and " + counted(resets_, "partition") + " must be read again";
+    if (is_torn_ && monotonic_now() - reader_.complete_until().value_or(Instant()) < kLagWarningAfter)
+      return "no moment with only whole transactions could be saved; look for very large transactions, and "
+             "for "
+             "locked keys and wrong clocks in `atoll status`";
     return "the cluster, the network or the backup's storage is too slow for the changes";
   }
 
@@ -313,6 +319,7 @@ class Recording {
   Instant base_ended_, backup_due_, marked_, restorable_at_, metrics_due_, audit_due_, jumped_at_, files_due_;
   std::optional<int64_t> clock_offset_ms_;  // This is the wall clock minus the monotonic clock.
   bool has_base_ = false, file_has_base_ = false, keeps_up_ = false;
+  bool is_torn_ = false;  // The latest pages hold only a part of some transaction.
   uint64_t resets_ = 0;
   uint64_t first_needed_file_ = pages_.parts().number();
   Instant upkeep_due_ = monotonic_now() + kPartsMergedEvery;
@@ -339,6 +346,7 @@ Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetric
   if (!cursors) return cursors.error();
   auto reader = feed::FeedReader::open(*cluster, options, *cursors);
   if (!reader) return reader.error();
+  reader->seek_whole_transactions();
   auto pages = begin_page_file(arguments, *cluster, {});
   if (!pages) return pages.error();
   return Recording(arguments, *cluster, folder, metrics, std::move(*reader), std::move(*pages)).run();

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "crdt/encoding/fields.h"
+#include "region/services/feed/cut_rounds.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/calls.h"
 #include "tools/atoll/transfer/cluster/dump.h"
@@ -35,7 +36,8 @@ struct SavedCursors {
   void fields(auto& io) { io(cluster_name, cluster_digest, prefix, database, positions); }
 };
 
-// Each partition is in `waiting_`, or in the `ready` set of a window, or has a request in flight.
+// Each partition is in `waiting_`, or in the `ready` set of a window, or has a request in flight. During a
+// round of cuts, it may also be in `paused_`.
 class FeedReader::Impl {
  public:
   Impl(const Cluster& cluster, const region::ReaderOptions& options)
@@ -85,12 +87,13 @@ class FeedReader::Impl {
     if (Status alive = cluster_.check_alive(); !alive) return alive;
     sink_ = &sink;
     const Instant now = monotonic_now();
+    if (cuts_ && cuts_->advance(now)) reschedule();
     return calls_.run_arrived(std::min(wait, ask_due(now) - now));
   }
 
   void hurry() {
     hurried_at_ = monotonic_now();
-    for (const auto& [due, index] : std::exchange(waiting_, {})) schedule(index);
+    reschedule();
   }
 
  private:
@@ -107,9 +110,18 @@ class FeedReader::Impl {
     std::optional<Instant> complete_at = {}, troubled_since = {};
   };
 
+  crdt::Hlc cut() const { return cuts_ ? cuts_->cut() : crdt::Hlc(); }
+
+  void reschedule() {
+    for (const auto& [due, index] : std::exchange(waiting_, {})) schedule(index);
+    for (const size_t index : std::exchange(paused_, {})) schedule(index);
+  }
+
   void schedule(size_t index) {
+    if (cuts_ && cuts_->is_paused(index)) return paused_.push_back(index);
     const Followed& partition = followed_[index];
-    const bool hurries = !partition.reader.trouble() && partition.complete_at < hurried_at_;
+    const bool hurries =
+        !partition.reader.trouble() && (partition.complete_at < hurried_at_ || cut() != crdt::Hlc());
     waiting_.emplace(hurries ? std::min(partition.reader.due(), monotonic_now()) : partition.reader.due(),
                      index);
   }
@@ -131,7 +143,10 @@ class FeedReader::Impl {
 
   Instant fill(Window& window, Instant now) {
     window.recent.erase(window.recent.begin(), window.recent.upper_bound({now - kSlowAfter, SIZE_MAX}));
-    while (!window.ready.empty() && window.recent.size() < window.size && in_flight_ < kRequestsMax)
+    // The requests for a cut wait at their coordinators, and must all be there by its time.
+    const bool sends_all = cut() != crdt::Hlc() && &window == &pages_;
+    while (!window.ready.empty() &&
+           (sends_all || (window.recent.size() < window.size && in_flight_ < kRequestsMax)))
       ask(window, window.ready.extract(window.ready.begin()).value().second, now);
     return window.ready.empty() || window.recent.empty() ? Instant::never()
                                                          : window.recent.begin()->first + kSlowAfter;
@@ -141,15 +156,26 @@ class FeedReader::Impl {
     region::PartitionReader& reader = followed_[index].reader;
     if (!reader.trouble()) window.recent.emplace(now, index);
     ++in_flight_;
-    calls_.start(reader.request(now), cluster_.region().id,
-                 [this, &window, index, now](region::Response&& response) {
+    const crdt::Hlc asked_cut = reader.is_dumping() ? crdt::Hlc() : cut();
+    calls_.start(reader.request(now, asked_cut), cluster_.region().id,
+                 [this, &window, index, now, asked_cut](region::Response&& response) {
                    window.recent.erase({now, index});
                    --in_flight_;
-                   return take(index, now, response);
+                   Status taken = asked_cut == crdt::Hlc()
+                                      ? take(index, now, {}, response)
+                                      : take_cut(index, now, asked_cut, std::move(response));
+                   schedule(index);
+                   return taken;
                  });
   }
 
-  Status take(size_t index, Instant asked_at, const region::Response& response) {
+  Status take_cut(size_t index, Instant asked_at, crdt::Hlc asked_cut, region::Response&& response) {
+    for (const region::Response& page : region::split_pages(std::move(response)))
+      if (Status taken = take(index, asked_at, asked_cut, page); !taken) return taken;
+    return ok();
+  }
+
+  Status take(size_t index, Instant asked_at, crdt::Hlc asked_cut, const region::Response& response) {
     Followed& partition = followed_[index];
     auto received = partition.reader.receive(response, monotonic_now());
     if (!received && received.error().code == Errc::forbidden)
@@ -162,7 +188,9 @@ class FeedReader::Impl {
       partition.troubled_since = asked_at;
     if (step && !step->reset.empty()) partition.complete_at.reset();
     if (step && step->complete) partition.complete_at = asked_at;
-    schedule(index);
+    if (cuts_ && step && !step->reset.empty()) cuts_->note_reset(index);
+    if (cuts_ && step && step->complete)
+      cuts_->note_complete(index, asked_cut, region::cut_state_of(response), monotonic_now());
     return step ? (*sink_)(std::move(*step)) : ok();
   }
 
@@ -190,6 +218,8 @@ class FeedReader::Impl {
   std::vector<Followed> followed_;
   uint32_t partitions_ = 0;
   Queue waiting_;
+  std::optional<region::CutRounds> cuts_;
+  std::vector<size_t> paused_;
   Window pages_{kPagesInFlight}, dumps_{kDumpsInFlight};
   size_t in_flight_ = 0;
   Instant hurried_at_;
@@ -230,6 +260,10 @@ Result<Bytes> FeedReader::present_cursors(const Cluster& cluster, region::Reader
 Status FeedReader::poll(const FeedSink& sink, Duration wait) { return impl_->poll(sink, wait); }
 
 void FeedReader::hurry() { impl_->hurry(); }
+
+void FeedReader::seek_whole_transactions() { impl_->cuts_.emplace(impl_->followed_.size()); }
+
+bool FeedReader::has_whole_transactions() const { return impl_->cuts_ && impl_->cuts_->is_whole(); }
 
 Status FeedReader::catch_up(const FeedSink& sink) {
   hurry();

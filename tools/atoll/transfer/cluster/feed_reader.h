@@ -41,6 +41,11 @@ class FeedReader {
   // The sink has had every write that the region had acknowledged at this time of monotonic_now(). Returns
   // nothing while a partition has had no complete page since its start or its latest reset.
   std::optional<Instant> complete_until() const;
+  // From now on, the reader regularly brings about a state in which has_whole_transactions() holds.
+  void seek_whole_transactions();
+  // Returns whether the latest complete steps hold each transaction of this region whole or not at all.
+  // Requires: seek_whole_transactions() was called before the first poll().
+  bool has_whole_transactions() const;
   // Describes the partitions whose requests have brought no step for `span`, if there are any.
   std::optional<Error> trouble(Duration span) const;
   // Fails if a partition has been unavailable for the cluster's retry limit.

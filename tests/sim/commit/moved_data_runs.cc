@@ -1,0 +1,230 @@
+#include "tests/sim/commit/moved_data_runs.h"
+
+#include <array>
+#include <set>
+
+#include "tests/sim/commit/stage.h"
+#include "topology/places.h"
+
+namespace atolldb::sim {
+namespace {
+
+using region::CommitRole;
+
+// Machine i of the first region coordinates the list `lists[i]`. The second region has the machines 3 to 5.
+class MoveStage : public TwoPhaseStage {
+ public:
+  static constexpr uint32_t kSurvivor = 3;
+  static constexpr const char *kFirstJob = "first-job", *kSecondJob = "second-job";
+
+  explicit MoveStage(uint64_t seed) : TwoPhaseStage(move_options(seed)) {
+    for (int number = 0; std::ranges::count(lists, Bytes()) > 0; ++number) {
+      expect(number < 1'000, "a node coordinates no partition");
+      const Bytes list = "{list" + std::to_string(number) + "}";
+      lists[set(0, list + "probe", "")] = list;
+    }
+  }
+
+  void push(const Bytes& list, const Bytes& job) {
+    ask(0, "RPUSH " + list + " " + job);
+    run_ms(1'000);
+  }
+  static Bytes move(const Bytes& from, const Bytes& to) {
+    return "LMOVE " + from + " " + to + " LEFT RIGHT\n";
+  }
+  // Returns when the transaction has come to its first request with this role, which is held back.
+  Call hold(const Bytes& commands, CommitRole role) {
+    Call call = start(0, "MULTI\n" + commands + "EXEC", [role](const region::Request& request) {
+      return region::is_transaction(request.op) && region::commit_step_of(request).role == role;
+    });
+    expect(!call->held.empty(), "the transaction does not come to the expected step");
+    run_ms(400);
+    return call;
+  }
+  uint32_t coordinator_of(const region::Request& request) const {
+    return static_cast<uint32_t>(std::ranges::find(lists, request.key.bytes()) - lists.begin());
+  }
+  uint32_t prepared_adder_of(const Call& call, uint32_t source) const {
+    const auto is_adder = [&](const region::Request& request) {
+      return region::is_transaction(request.op) &&
+             region::commit_step_of(request).role == CommitRole::prepare && coordinator_of(request) != source;
+    };
+    return coordinator_of(*std::ranges::find_if(call->seen, is_adder));
+  }
+  // The machine's updates stop reaching the second region.
+  void silence(uint32_t machine) {
+    world.network().loses = [machine](uint32_t from, uint32_t to, BytesView) {
+      return from == machine && to >= kSurvivor;
+    };
+  }
+
+  void destroy_origin() {
+    run_ms(1'500);
+    for (uint32_t machine = 0; machine < kSurvivor; ++machine) world.kill(machine, true);
+    world.network().loses = nullptr;
+    run_ms(5'000);
+  }
+  void give_up_origin() {
+    topology::Topology file = world.revision().target();
+    vacate(file, RegionId{0});
+    expect(world.apply(file, 0, {RegionId{0}}), "the dead region cannot be given up");
+    region::RegionProgress progress;
+    for (int round = 0; world.revision().changes_regions(); ++round) {
+      expect(round < 200, "the dead region does not go");
+      run_ms(300);
+      world.apply_again();
+      region::RegionReports reports;
+      for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine)
+        reports[world.node(machine)] = world.report_on_regions(machine);
+      if (const auto next = progress.note(world.revision(), reports)) world.take(*next, 0);
+    }
+    world.apply_again();
+    const auto is_clean = [this] {
+      for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine)
+        if (stores_transaction_record(world, machine)) return false;
+      return true;
+    };
+    expect(wait(is_clean, Duration::seconds(20)), "the survivors keep the records of a region that is gone");
+  }
+
+  size_t count_jobs(const Bytes& job, uint32_t machine = kSurvivor) {
+    size_t count = 0;
+    for (const Bytes& list : lists) {
+      const Call read = start(machine, "LRANGE " + list + " 0 -1");
+      await(read);
+      expect(read->reply->is_done(), "a read has failed: " + read->reply->error);
+      count += static_cast<size_t>(std::ranges::count(read->reply->words, job));
+    }
+    return count;
+  }
+  void expect_job(const Bytes& job, uint32_t machine = kSurvivor) {
+    expect(count_jobs(job, machine) > 0, "the surviving region has lost " + job);
+  }
+
+  std::array<Bytes, 3> lists;
+
+ private:
+  static WorldOptions move_options(uint64_t seed) {
+    WorldOptions out = two_phase_options(seed, 2, false);
+    out.partitions = 32;
+    return out;
+  }
+};
+
+void expect_complete_swap(MoveStage& s) {
+  s.destroy_origin();
+  s.give_up_origin();
+  for (const char* job : {MoveStage::kFirstJob, MoveStage::kSecondJob})
+    expect(s.count_jobs(job) == 1, std::string("a swap has lost or doubled ") + job);
+}
+
+// Each of the two lists loses its job, and gains the other job.
+MoveStage::Call hold_swap(MoveStage& s, CommitRole role) {
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  s.push(s.lists[1], MoveStage::kSecondJob);
+  return s.hold(s.move(s.lists[0], s.lists[1]) + s.move(s.lists[1], s.lists[0]), role);
+}
+
+}  // namespace
+
+// The source has the larger update, and would decide a transaction that moves nothing.
+void move_loses_its_destination(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  Bytes members;
+  for (int member = 0; member < 100; ++member) members += " member" + std::to_string(member);
+  s.ask(0, "SADD " + s.lists[0] + "set" + members);
+  const auto transaction = s.hold(
+      s.move(s.lists[0], s.lists[1]) + "SREM " + s.lists[0] + "set" + members + "\n", CommitRole::decide);
+  s.silence(1);
+  s.decide(transaction);
+  s.destroy_origin();
+  s.expect_job(MoveStage::kFirstJob);
+  s.give_up_origin();
+  s.expect_job(MoveStage::kFirstJob);
+}
+
+void move_loses_second_destination(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob + Bytes(" ") + MoveStage::kSecondJob);
+  const auto transaction =
+      s.hold(s.move(s.lists[0], s.lists[1]) + s.move(s.lists[0], s.lists[2]), CommitRole::decide);
+  s.silence(s.prepared_adder_of(transaction, 0));
+  s.decide(transaction);
+  s.destroy_origin();
+  s.expect_job(MoveStage::kFirstJob);
+  s.expect_job(MoveStage::kSecondJob);
+  s.give_up_origin();
+  expect(s.count_jobs(MoveStage::kFirstJob) == 1 && s.count_jobs(MoveStage::kSecondJob) == 1,
+         "the survivors do not complete a transaction whose decision they have");
+}
+
+void swap_loses_record(uint64_t seed) {
+  MoveStage s(seed);
+  const auto transaction = hold_swap(s, CommitRole::prepare);
+  s.silence(s.coordinator_of(transaction->held.front().request));
+  s.decide(transaction);
+  expect_complete_swap(s);
+}
+
+void swap_loses_update(uint64_t seed) {
+  MoveStage s(seed);
+  const auto transaction = hold_swap(s, CommitRole::decide);
+  s.silence(1 - s.coordinator_of(transaction->held.front().request));
+  s.decide(transaction);
+  expect_complete_swap(s);
+}
+
+// The overwrites would make the source's backlog travel as a sync (rule 42).
+void move_lies_in_backlog(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
+  s.run_ms(5'000);
+  for (int write = 0; write < 200; ++write) s.set(0, s.lists[0] + "probe", Bytes(500, 'x'));
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  for (uint32_t machine = 3; machine < 6; ++machine) s.world.join(0, machine);
+  s.run_ms(10'000);
+  s.destroy_origin();
+  s.expect_job(MoveStage::kFirstJob);
+}
+
+// The destination's coordinator in the second region has merged the job, and fails before it can commit it.
+void destination_is_uncommitted(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  const uint32_t source_at = s.set(MoveStage::kSurvivor, s.lists[0] + "probe", "");
+  const size_t destination = s.set(MoveStage::kSurvivor, s.lists[1] + "probe", "") != source_at ? 1 : 2;
+  const uint32_t destination_at = s.set(MoveStage::kSurvivor, s.lists[destination] + "probe", "");
+  expect(destination_at != source_at, "one node coordinates all lists");
+  s.run_ms(1'000);
+  s.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
+    return from == destination_at && frame.find(MoveStage::kFirstJob) != BytesView::npos;
+  };
+  s.ask(0, s.move(s.lists[0], s.lists[destination]));
+  s.run_ms(1'200);
+  s.world.kill(destination_at, true);
+  for (uint32_t machine = 0; machine < MoveStage::kSurvivor; ++machine) s.world.kill(machine, true);
+  s.run_ms(5'000);
+  s.expect_job(MoveStage::kFirstJob, source_at);
+}
+
+// The origin loses all its disks while the removal waits in the second region. It recovers the source's
+// record from there, and aborts the transaction under the dot that the removal has.
+void origin_loses_prerequisite(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  const auto transaction = s.hold(s.move(s.lists[0], s.lists[1]), CommitRole::decide);
+  s.silence(1);
+  s.decide(transaction);
+  s.run_ms(400);
+  for (uint32_t machine = 0; machine < MoveStage::kSurvivor; ++machine) {
+    s.world.kill(machine, true);
+    s.world.wipe(machine);
+  }
+  s.settle();
+  for (const uint32_t machine : {0U, MoveStage::kSurvivor})
+    expect(s.count_jobs(MoveStage::kFirstJob, machine) == 1, "a job is lost or doubled");
+}
+
+}  // namespace atolldb::sim

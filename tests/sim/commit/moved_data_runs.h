@@ -1,0 +1,17 @@
+#pragma once
+// Scripted runs in which a region fails while another region has only a part of a move (rule 117 of
+// docs/internals/replication.md). Each run throws if the other region loses a job that it has had.
+
+#include <cstdint>
+
+namespace atolldb::sim {
+
+void move_loses_its_destination(uint64_t seed);
+void move_loses_second_destination(uint64_t seed);
+void swap_loses_record(uint64_t seed);
+void swap_loses_update(uint64_t seed);
+void move_lies_in_backlog(uint64_t seed);
+void destination_is_uncommitted(uint64_t seed);
+void origin_loses_prerequisite(uint64_t seed);
+
+}  // namespace atolldb::sim
