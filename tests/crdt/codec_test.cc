@@ -5,6 +5,8 @@
 #include <functional>
 
 #include "crdt/deltas/context_codec.h"
+#include "crdt/deltas/prerequisites.h"
+#include "crdt/encoding/sizes.h"
 #include "crdt/encoding/wire.h"
 #include "crdt/rows/units_codec.h"
 #include "crdt/types/maps/maps.h"
@@ -128,11 +130,34 @@ TEST_CASE("delta: flipped bytes, refused or another canonical delta that any rep
   }));
 }
 
+TEST_CASE("delta: prerequisites are an envelope that leaves the update as it is (rule 117)", "[crdt]") {
+  const Bytes plain = encode(samples().front());
+  const Prerequisites prerequisites = {{PartitionId{3}, {{NodeNumber{2}, 1, 1}, 7}},
+                                       {PartitionId{200}, {{NodeNumber{1}, 4, 2}, 1}}};
+  Bytes update = plain;
+  REQUIRE(add_prerequisites({}, update));
+  CHECK(update == plain);
+  CHECK(prerequisites_of(update).empty());
+
+  REQUIRE(add_prerequisites(prerequisites, update));
+  CHECK(prerequisites_of(update) == prerequisites);
+  CHECK(encode(*decode_delta(update)) == plain);
+  CHECK(decode_head(update)->dot == decode_head(plain)->dot);
+  for (size_t size = 0; size < update.size(); ++size) CHECK(!decode_delta(update.substr(0, size)));
+
+  REQUIRE(add_prerequisites(prerequisites, update));
+  CHECK(decode_delta(update).error().code == Errc::corrupt);
+
+  Bytes largest(kDeltaBytesMax, 'x');
+  CHECK_FALSE(add_prerequisites(prerequisites, largest));
+  CHECK(largest.size() == kDeltaBytesMax);
+}
+
 TEST_CASE("delta: another version, an oversized key, a foreign dot, refused with the reason (hazard 31, G14)",
           "[crdt]") {
   const Bytes bytes = encode(samples().front());
   Bytes newer = bytes;
-  newer[1] = 6;
+  newer[1] = 7;
   REQUIRE(decode_delta(newer).error().code == Errc::version);
   Delta delta = samples().front();
   delta.key = Bytes(kKeyBytesMax + 1, 'k');

@@ -82,6 +82,8 @@ Cause cause_of(uint64_t type) {
     case wan::MessageType::reached:
     case wan::MessageType::session_marker:
     case wan::MessageType::same_markers:
+    case wan::MessageType::ask_committed:
+    case wan::MessageType::committed:
       return Cause::marker;
     case wan::MessageType::exchange:
     case wan::MessageType::inventory:
