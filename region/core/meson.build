@@ -108,6 +108,7 @@ region_core_with_canaries = files(
   'scheduler/key_scheduler_removals.cc',
   'scheduler/key_waits.cc',
   'scheduler/older/move_steps.cc',
+  'scheduler/provisional_reads.cc',
   'scheduler/script_run.cc',
   'scheduler/watch_tokens.cc',
   'state/tracked_keys.cc',

@@ -194,6 +194,11 @@ class TransactionCommands {
   // Returns whether the request from next() is a member of a pipeline's bundle, and of no client's
   // transaction.
   virtual bool is_independent() const { return false; }
+  // Announces that the response to the request from next() is provisional. Returns the index of the reply
+  // that the response will become, or nothing if that reply cannot be rewritten.
+  virtual std::optional<size_t> expect_provisional() { return std::nullopt; }
+  // Returns the reply with that index for the final response.
+  virtual Bytes rewrite_reply(size_t /*index*/, Response&& /*response*/) { return {}; }
 };
 
 }  // namespace atolldb::region

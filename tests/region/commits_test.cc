@@ -256,12 +256,12 @@ TEST_CASE("commits: the quorums change within a transaction, its commit has the 
   CHECK(world.client.session().w == 1);
 }
 
-TEST_CASE("commits: a context is read behind its key's write, several groups or a flush do nothing",
+TEST_CASE("commits: a context is read between two writes of its key, several groups or a flush do nothing",
           "[region]") {
   CommitWorld world;
   const Words set{"SET", "a", "1"}, context{"ATOLL.CONTEXT", "a"};
-  const Commands commands = GENERATE_COPY(Commands{{"MSETNX", "a", "1", "b", "2"}, context},
-                                          Commands{set, context, {"RENAME", "first", "b"}},
+  const Commands commands = GENERATE_COPY(Commands{{"MSETNX", "a", "1", "b", "2"}, context, {"INCR", "a"}},
+                                          Commands{set, context, {"RENAME", "first", "a"}},
                                           Commands{set, context, {"FLUSHDB"}, {"SET", "b", "2"}});
   CHECK_THAT(world.exec(world.client, commands),
              Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED a command on siblings"));

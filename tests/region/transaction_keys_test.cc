@@ -28,6 +28,14 @@ Bytes context_of(TransactionWorld& world, const Bytes& key, const Words& field =
   return world.call(world.other, read).value;
 }
 
+// In such a world, an update of three fields has packed items, so reads of their siblings are postponed.
+WorldOptions with_small_packs() {
+  WorldOptions options{.regions = 1, .partitions = 1, .by_slots = true};
+  options.clears.merged_at_once_max = 2;
+  return options;
+}
+Words write_of_three_fields(const Bytes& key) { return {"HSET", key, "f", "v", "g", "w", "h", "x"}; }
+
 // Counts the requests that can change a key.
 void count_updates(RedisClient& client, std::map<Bytes, int>& updates) {
   client.on_request = [&updates](const region::Request& request) {
@@ -239,7 +247,7 @@ TEST_CASE("transactions: a move follows a script on its key, each key gets one u
 TEST_CASE("transactions: a move cannot share an update, nothing is done", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
-  CHECK_THAT(world.exec(client, {{"SADD", "a", "x"}, {"ATOLL.CONTEXT", "a"}, {"SMOVE", "a", "b", "x"}}),
+  CHECK_THAT(world.exec(client, {{"SET", "a", "x"}, {"ATOLL.CONTEXT", "a"}, {"RENAME", "a", "b"}}),
              Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED a command on siblings"));
   CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
 }
@@ -300,9 +308,95 @@ TEST_CASE("transactions: a later command combines keys beside a node of version 
         "*3\r\n+OK\r\n+OK\r\n:1\r\n");
 }
 
-TEST_CASE("transactions: a context is read behind writes, no other client gets in between (G14)",
+TEST_CASE(
+    "transactions: siblings are read behind their key's writes, the reply shows the committed key (G14)",
+    "[region]") {
+  TransactionWorld world(WorldOptions{.regions = 1, .partitions = 4, .by_slots = true});
+  RedisClient& client = world.connect(world.other);
+  const Words set{"SET", "{g}k", "5"}, incr{"INCR", "{g}k"}, del{"DEL", "{g}k"},
+      expire{"EXPIRE", "{g}k", "60"}, hset{"HSET", "{g}k", "f", "5"}, hincr{"HINCRBY", "{g}k", "f", "2"},
+      extend{"SETRANGE", "{g}k", "200000", "x"};
+  const std::vector<Commands> of_strings{{set},
+                                         {set, set},
+                                         {incr},
+                                         {incr, incr},
+                                         {incr, set, incr},
+                                         {incr, del, incr},
+                                         {set, expire},
+                                         {expire},
+                                         {set, del},
+                                         {{"APPEND", "{g}k", "1"}},
+                                         {{"SETBIT", "{g}k", "9", "1"}},
+                                         {extend, {"APPEND", "{g}k", "y"}},
+                                         {{"EVAL", "return redis.call('incr', KEYS[1])", "1", "{g}k"}}};
+  const std::vector<Commands> of_fields{
+      {hset}, {hincr, hincr}, {hincr, hset, hincr}, {hset, expire}, {hincr, del, hincr}};
+  const Commands around = GENERATE(
+      Commands{}, Commands{{"EVAL", "return redis.call('exists', KEYS[1])", "1", "{g}k"}},
+      Commands{{"EVAL", "return redis.call('incr', KEYS[1])", "1", "{g}a"}}, Commands{{"GET", "other"}},
+      Commands{{"SET", "other", Bytes(300'000, 'v')}}, Commands{{"INCR", "a"}, {"INCR", "b"}, {"INCR", "c"}},
+      Commands{{"HELLO", "2"}, {"GET", "{g}a"}});
+  for (const bool has_field : {false, true})
+    for (const Commands& writes : has_field ? of_fields : of_strings)
+      for (const Words& stored : {del, has_field ? hset : set, has_field ? hincr : incr}) {
+        const Words read = has_field ? Words{"ATOLL.SIBLINGS", "{g}k", "f"} : Words{"ATOLL.SIBLINGS", "{g}k"};
+        Commands commands = around;
+        commands.append_range(writes);
+        commands.push_back(read);
+        commands.append_range(around);
+        CAPTURE(writes, stored, around.size());
+        world.ask(client, del);
+        world.ask(client, stored);
+        const Bytes reply = world.exec(client, commands);
+        REQUIRE_THAT(reply, Catch::StartsWith("*"));
+        REQUIRE(reply.contains(world.ask(client, read)));
+      }
+}
+
+TEST_CASE("transactions: each of several groups returns its context, a set with it leaves no sibling",
+          "[region]") {
+  TransactionWorld world(WorldOptions{.regions = 1, .partitions = 4, .by_slots = true});
+  RedisClient& client = world.connect(world.other);
+  const Words keys{"a", "b", "c", "d", "e", "{a}1", "{a}2"};
+  Commands commands;
+  for (const Bytes& key : keys) commands.append_range(Commands{{"SET", key, "v"}, {"ATOLL.CONTEXT", key}});
+  if (GENERATE(false, true)) world.ask(client, {"WATCH", "a", "unused"});
+  const Bytes reply = world.exec(client, commands);
+  Bytes expected = "*14\r\n";
+  for (const Bytes& key : keys) {
+    expected += "+OK\r\n" + world.ask(client, {"ATOLL.CONTEXT", key});
+    world.ask(client, {"ATOLL.SET", key, "w", context_of(world, key)});
+    CHECK_THAT(world.ask(client, {"ATOLL.SIBLINGS", key}), Catch::Contains("*1\r\n$1\r\nw\r\n"));
+  }
+  CHECK(reply == expected);
+}
+
+TEST_CASE("transactions: rivals write a key and read its context, no two of them get the same context",
           "[region]") {
   TransactionWorld world(WorldOptions{.regions = 1, .partitions = 1, .by_slots = true});
+  world.set_sync_time(Duration::millis(20));
+  for (int i = 0; i < 6; ++i) world.connect(world.coordinator);
+  for (RedisClient& client : world.clients)
+    client.send_transaction({{"SET", "k", "v"}, {"ATOLL.CONTEXT", "k"}});
+  std::set<Bytes> replies;
+  for (RedisClient& client : world.clients) replies.insert(world.reply(client));
+  CHECK(replies.size() == world.clients.size());
+  CHECK(replies.contains("*2\r\n+OK\r\n" + world.ask(world.clients.front(), {"ATOLL.CONTEXT", "k"})));
+}
+
+TEST_CASE("transactions: siblings are read between writes of other fields, the transaction runs",
+          "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  world.ask(client, {"HSET", "k", "f", "old"});
+  const Words read{"ATOLL.SIBLINGS", "k", "f"};
+  const Bytes reply = world.exec(client, {{"HSET", "k", "g", "1"}, read, {"HSET", "k", "h", "2"}});
+  CHECK(reply == "*3\r\n:1\r\n" + world.ask(client, read) + ":1\r\n");
+}
+
+TEST_CASE("transactions: a read of siblings is postponed, no other client gets in between (G14)",
+          "[region]") {
+  TransactionWorld world(with_small_packs());
   RedisClient &client = world.connect(world.other), &rival = world.connect(world.coordinator);
   const bool hold_ends = GENERATE(false, true);
   // The transaction only reads the key "{g}c".
@@ -316,14 +410,15 @@ TEST_CASE("transactions: a context is read behind writes, no other client gets i
     CHECK(world.run_until([&] { return rival.pump(); }, Duration::millis(hold_ends ? 4'000 : 100)) ==
           hold_ends);
   };
-  const Bytes reply = world.exec(
-      client,
-      {{"SET", "{g}a", "v"}, {"ATOLL.SIBLINGS", "{g}a"}, {"ATOLL.SIBLINGS", "{g}c"}, {"INCR", "{g}b"}});
-  CHECK(rest == resp::encode({"ATOLL.SIBLINGS", "{g}a"}) + resp::encode({"ATOLL.SIBLINGS", "{g}c"}));
-  CHECK_THAT(reply, Catch::StartsWith("*4\r\n+OK\r\n") && Catch::EndsWith("\r\n:1\r\n") &&
-                        !Catch::Contains("rival"));
+  const Bytes reply = world.exec(client, {write_of_three_fields("{g}a"),
+                                          {"ATOLL.SIBLINGS", "{g}a", "f"},
+                                          {"ATOLL.SIBLINGS", "{g}c"},
+                                          {"INCR", "{g}b"}});
+  CHECK(rest == resp::encode({"ATOLL.SIBLINGS", "{g}a", "f"}) + resp::encode({"ATOLL.SIBLINGS", "{g}c"}));
+  CHECK_THAT(reply,
+             Catch::StartsWith("*4\r\n:3\r\n") && Catch::EndsWith("\r\n:1\r\n") && !Catch::Contains("rival"));
   if (hold_ends)
-    CHECK_THAT(reply, Catch::Contains("+OK\r\n-UNKNOWN the command was carried out"));
+    CHECK_THAT(reply, Catch::Contains(":3\r\n-UNKNOWN the command was carried out"));
   else
     CHECK_THAT(reply, Catch::Contains("$1\r\nv\r\n") && Catch::Contains("$3\r\nold\r\n"));
   CHECK(world.reply(rival) == "+OK\r\n");
@@ -340,16 +435,18 @@ TEST_CASE("transactions: HELLO runs late but precedes a write and its context, b
 
 TEST_CASE("transactions: a key expires before its postponed read, the read does not miss the key",
           "[region]") {
-  TransactionWorld world(WorldOptions{.regions = 1, .partitions = 1, .by_slots = true});
+  TransactionWorld world(with_small_packs());
   RedisClient& client = world.connect(world.other);
   const bool expires = GENERATE(false, true);
   client.on_request = [&](const region::Request& request) {
     if (has_flag(request, region::TransactionFlag::continues)) world.run_for(Duration::millis(100));
   };
-  const Bytes reply = world.exec(
-      client, {{"SET", "k", "v", "PX", expires ? "50" : "5000"}, {"ATOLL.SIBLINGS", "k"}, {"TYPE", "k"}});
+  const Bytes reply = world.exec(client, {write_of_three_fields("k"),
+                                          {"PEXPIRE", "k", expires ? "50" : "5000"},
+                                          {"ATOLL.SIBLINGS", "k", "f"},
+                                          {"TYPE", "k"}});
   CHECK_THAT(reply,
-             Catch::Contains(expires ? "+OK\r\n-UNKNOWN " : "$1\r\nv\r\n") && Catch::EndsWith("+string\r\n"));
+             Catch::Contains(expires ? ":1\r\n-UNKNOWN " : "$1\r\nv\r\n") && Catch::EndsWith("+hash\r\n"));
 }
 
 TEST_CASE("transactions: a later command only reads the key of a context, the transaction runs", "[region]") {
@@ -397,7 +494,7 @@ TEST_CASE("transactions: an older node splits a key's commands, even reads that 
 TEST_CASE("transactions: commands cannot be one update and a key is watched, nothing is done", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
-  const Commands commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}};
+  const Commands commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"APPEND", "a", "w"}};
   const Bytes watched = GENERATE("a", "b");
   world.ask(client, {"WATCH", "a", watched});
   CHECK_THAT(world.exec(client, commands), Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED"));

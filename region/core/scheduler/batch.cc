@@ -289,6 +289,7 @@ Status Batch::perform(const Request& request, uint64_t& steps_left) {
     if (auto response = resume_script(request, seed_, steps_left)) commands_->answer(std::move(*response));
     return ok();
   }
+  if (request.op == Op::siblings) return read_siblings(request);
   if (replaced_ > 0) return store_portion(request);
   // A STORE onto its own source is not split if the key has expired values. The first portion would remove
   // the expired values of the members that later portions store.
@@ -309,6 +310,18 @@ Status Batch::perform(const Request& request, uint64_t& steps_left) {
   Result<std::optional<Response>> advanced = advance_removal();
   if (!advanced) return advanced.error();
   if (std::optional<Response>& response = *advanced) commands_->answer(std::move(*response));
+  return ok();
+}
+
+// A transaction that is not the first of its batch is deferred by the error, and then begins the next batch.
+Status Batch::read_siblings(const Request& read) {
+  Response response = draft_.perform(read);
+  if (!draft_.is_blocked() && draft_.latest().is_provisional(response)) {
+    const std::optional<size_t> reply = ended_ == 0 ? commands_->expect_provisional() : std::nullopt;
+    if (!reply || !draft_.latest().try_seal()) return {cause::kSeveralUpdates, kNeedsSeveralUpdates};
+    provisional_.add(read, *reply);
+  }
+  commands_->answer(std::move(response));
   return ok();
 }
 

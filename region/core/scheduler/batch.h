@@ -15,6 +15,7 @@
 
 #include "region/core/scheduler/group_draft.h"
 #include "region/core/scheduler/large_removal.h"
+#include "region/core/scheduler/provisional_reads.h"
 #include "region/core/scheduler/script_run.h"
 
 namespace atolldb::region {
@@ -65,6 +66,12 @@ class Batch final : KeyDraft::Meter {
   // Undoes the script, if any, in which the request has just paused for the first time. The next call of
   // run() starts that script again.
   void cancel_script();
+  // If this is true, no further request may join the batch, because its write would get the dot that the
+  // transaction's context names. The transaction's response then has to pass finish_replies().
+  bool has_provisional_replies() const { return !provisional_.empty(); }
+  Status finish_replies(const crdt::Delta* update, Response& response) {
+    return provisional_.repeat(draft_, update, *commands_, response.values);
+  }
 
  private:
   Ran run_read(const Request& read);
@@ -76,6 +83,7 @@ class Batch final : KeyDraft::Meter {
   Result<Ran> run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left);
   Result<Progress> run_commands(const Request& transaction, uint64_t& steps_left);
   Status perform(const Request& request, uint64_t& steps_left);
+  Status read_siblings(const Request& read);
   size_t removal_limit() const;
   Status begin_removal(const Request& write);
   Result<std::optional<Response>> advance_removal();
@@ -95,6 +103,7 @@ class Batch final : KeyDraft::Meter {
 
   // The remaining fields describe the present transaction.
   std::unique_ptr<TransactionCommands> commands_;
+  ProvisionalReads provisional_;
   bool is_under_way_ = false;  // The transaction has paused, or stays open for a further part.
   uint32_t effects_ = 0;       // This stays 0 unless the transaction has asked for a report.
   uint64_t seed_ = 0;

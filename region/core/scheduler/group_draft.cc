@@ -42,6 +42,12 @@ bool clears_any_list(const Request& write, crdt::Hlc stamp, crdt::Lead lead) {
     return expiry_time_of(write.expiry, stamp, lead) <= stamp.wall_ms();
   return write.op == Op::del;
 }
+
+const std::vector<crdt::Part>* parts_of_key(const crdt::Delta& update, KeyView key) {
+  if (update.key == key) return &update.parts;
+  const auto section = std::ranges::lower_bound(update.more, key, KeyLess(), &crdt::Section::key);
+  return section != update.more.end() && section->key == key ? &section->parts : nullptr;
+}
 }  // namespace
 
 GroupDraft::GroupDraft(const crdt::Replica& stored, KeyView first_key, const KeyDraft::Setting& setting,
@@ -358,6 +364,18 @@ std::optional<crdt::Delta> GroupDraft::take_update(const Dot& dot, std::vector<K
   if (sections_.empty()) return std::nullopt;
   std::erase_if(also, [this](KeyView key) { return find(key) != nullptr && find(key)->has_update; });
   return join_with_empty_sections(std::move(sections_), std::move(also), dot);
+}
+
+std::unique_ptr<crdt::Draft> GroupDraft::preview(KeyView key, const crdt::Delta* update) {
+  set_time(find(key)->time_ms);
+  auto copy =
+      std::make_unique<crdt::Draft>(stored_, key, update != nullptr ? update->dot() : setting_.first_dot,
+                                    setting_.sharing, [](BytesView, bool) { return true; });
+  copy->data().set_origin(setting_.origin);
+  const std::vector<crdt::Part>* parts = update != nullptr ? parts_of_key(*update, key) : nullptr;
+  if (parts == nullptr || parts->empty()) return copy;
+  copy->apply({.key = Key(key), .dots = update->dots, .contexts = update->contexts, .parts = *parts});
+  return copy;
 }
 
 bool GroupDraft::only_removes() {

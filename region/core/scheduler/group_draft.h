@@ -113,6 +113,7 @@ class GroupDraft {
   size_t value_bytes() const { return bytes_; }
   size_t further_bytes() const { return bytes_ - first_.bytes; }
   KeyView latest_key() const { return latest_->key; }
+  KeyDraft& latest() { return *latest_->draft; }
   size_t further_keys() const { return further_.size(); }
   uint64_t passed() const;
 
@@ -131,6 +132,8 @@ class GroupDraft {
   // Returns the update under `dot`, or nothing if no key changes. The keys in `also` get a section in any
   // case.
   std::optional<crdt::Delta> take_update(const Dot& dot, std::vector<KeyView> also = {});
+  // Returns a private copy of a used key, into which the result of take_update() is merged, if there is one.
+  std::unique_ptr<crdt::Draft> preview(KeyView key, const crdt::Delta* update);
   bool only_removes();
 
  private:

@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "crdt/base/canary.h"
+#include "crdt/deltas/context_codec.h"
 #include "crdt/rows/extent_ids.h"
 #include "crdt/types/plain_items.h"
 #include "crdt/types/strings/strings.h"
@@ -126,12 +127,8 @@ size_t KeyDraft::value_bytes() const {
   return has_any_writes() ? string_bytes_ + std::min(item_bytes_, rows_changed() * largest_item_) : 0;
 }
 
-// A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
-// final dots yet, so siblings cannot be read after a write.
 Response KeyDraft::perform(const Request& request, GrantList* grants, size_t removal_limit) {
   if (choose_buffer(request)) return perform_on_buffer(request);
-  Siblings& siblings = layers_.back()->siblings;
-  if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
   if (reads_key(request.op)) {
     crdt::Replica& shown = data();
     shown.set_origin(setting_.origin);
@@ -295,10 +292,23 @@ void KeyDraft::note_siblings(const Request& write) {
     must_be_first = leaves_sibling || write.args.size() == 1;
   }
   Siblings& siblings = layers_.back()->siblings;
-  if (siblings >= (must_be_first ? Siblings::written : Siblings::left_standing))
+  if (siblings >= (must_be_first ? Siblings::written : Siblings::sealed))
     siblings = Siblings::impossible;
   else
-    siblings = leaves_sibling ? Siblings::left_standing : Siblings::written;
+    siblings = leaves_sibling ? Siblings::sealed : Siblings::written;
+}
+
+bool KeyDraft::is_provisional(const Response& siblings) const {
+  if (siblings.outcome != Outcome::done || !has_any_writes()) return false;
+  const Result<crdt::NamedContext> context = crdt::decode_context(siblings.value, key_);
+  return !context || std::ranges::any_of(context->dots, [this](const crdt::NamedContext::Named& named) {
+    return named.dot.actor == first_dot().actor && named.dot.counter >= first_dot().counter;
+  });
+}
+
+bool KeyDraft::try_seal() {
+  layers_.back()->siblings = std::max(layers_.back()->siblings, Siblings::sealed);
+  return !rows().is_large();
 }
 
 void KeyDraft::savepoint() {

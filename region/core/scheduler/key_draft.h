@@ -99,6 +99,11 @@ class KeyDraft {
   // Returns whether reads of siblings, or SETs with a context, were combined with other writes in a way that
   // one update cannot express.
   bool needs_several_updates() const { return layers_.back()->siblings == Siblings::impossible; }
+  // Returns whether the context in this response to Op::siblings names a write of the draft.
+  bool is_provisional(const Response& siblings) const;
+  // Makes any further write need another update. Returns false if the update will have packed items, which
+  // GroupDraft::preview() cannot show. Requires: no savepoint is open.
+  bool try_seal();
   size_t rows_changed() const;
   // Estimates the size of the buffered values. A short request, such as SETRANGE, can write a large value.
   size_t value_bytes() const;
@@ -113,8 +118,8 @@ class KeyDraft {
   bool only_removes();
 
  private:
-  // Tracks whether the writes so far still allow reading siblings, or a SET with a context (note_siblings()).
-  enum class Siblings : uint8_t { unwritten, written, left_standing, impossible };
+  // Tracks which further writes can share the update (note_siblings()). None can after `sealed`.
+  enum class Siblings : uint8_t { unwritten, written, sealed, impossible };
   // A layer holds the writes between two savepoints. A crdt::Draft cannot undo writes, so each layer has its
   // own crdt::Draft on top of the layers beneath, and a rollback drops the layer. After expect_releases(), a
   // new layer takes over the rows beneath instead, and a rollback repeats the earlier writes.

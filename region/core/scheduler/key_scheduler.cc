@@ -173,7 +173,8 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return waits_.end_turn(key);
   }
   // No request joins a batch that has paused, because the batch's timestamp is too old for later requests.
-  if (!open->has_paused && !arg::HasCommitStep::of(finished.front().waiter.request))
+  if (!open->has_paused && !arg::HasCommitStep::of(finished.front().waiter.request) &&
+      !batch.has_provisional_replies())
     add_followers(key, *open, finished, steps_left);
   submit(key, batch, finished);
 }
@@ -310,8 +311,11 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
       waits_.locks().gatherings.note_submitted(written, finished.size() > 1, term_.now());
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.request.op);
-  if (const Status fits = update ? check_cache_room(term_, *update) : ok(); !fits)
-    for (const Finished& one : finished) waits_.refuse(one.waiter, fits.error());
+  Status is_ready = update ? check_cache_room(term_, *update) : ok();
+  if (batch.has_provisional_replies() && is_ready)
+    is_ready = batch.finish_replies(update ? &*update : nullptr, finished.front().response);
+  if (!is_ready)
+    for (const Finished& one : finished) waits_.refuse(one.waiter, is_ready.error());
   else if (step.role != CommitRole::alone)
     submit_with_record(finished.front(), std::move(step), std::move(update), batch.draft().grants());
   else

@@ -184,6 +184,7 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   Call call{Words<BytesView>(words), session_, node_, random_,
             Writer(output, session_.protocol, *node_.statistics)};
   run_.begin(*command, call, RunsOn::write_buffer);
+  render_ = call.render;
   if (run_.conversation() != nullptr)
     take_asked();
   else if (call.request)
@@ -243,6 +244,22 @@ bool KeyCommands::is_independent() const {
   return region::arg::IsBundle::of(*transaction_) && command_ == nullptr;
 }
 
+// The later members of a bundle would get the dot that the context names.
+std::optional<size_t> KeyCommands::expect_provisional() {
+  if (command_ == nullptr || run_.conversation() != nullptr || region::arg::IsBundle::of(*transaction_))
+    return std::nullopt;
+  provisional_.push_back({replies_.size(), render_, session_.protocol});
+  return replies_.size();
+}
+
+Bytes KeyCommands::rewrite_reply(size_t index, region::Response&& response) {
+  const Provisional& reply = *std::ranges::lower_bound(provisional_, index, {}, &Provisional::index);
+  Output output;
+  Writer writer(output, reply.protocol, *node_.statistics);
+  render_outcome(writer, std::move(response), reply.render);
+  return std::move(output).joined();
+}
+
 std::vector<Bytes> KeyCommands::end_part() {
   read_ = 0;
   knows_texts_ = false;
@@ -298,8 +315,10 @@ void KeyCommands::fail_if_refused(const Output& reply) {
 void KeyCommands::end_command(Output&& output) {
   fail_if_refused(output);
   Bytes reply = std::move(output).joined();
-  if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply) &&
-      !region::arg::IsBundle::of(*transaction_)) {
+  if (!provisional_.empty() && provisional_.back().index == replies_.size()) {
+    last_large_.reset();  // The final reply may be large, even if this one is not.
+  } else if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply) &&
+             !region::arg::IsBundle::of(*transaction_)) {
     if (last_large_ && replies_[*last_large_] == reply)
       Bytes().swap(reply);
     else

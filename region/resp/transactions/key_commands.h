@@ -55,8 +55,17 @@ class KeyCommands final : public region::TransactionCommands {
   std::vector<Bytes> take_replies() override { return std::move(replies_); }
   std::vector<Bytes> end_part() override;
   bool is_independent() const override;
+  std::optional<size_t> expect_provisional() override;
+  Bytes rewrite_reply(size_t index, region::Response&& response) override;
 
  private:
+  // This is what it takes to write the reply with this index again.
+  struct Provisional {
+    size_t index = 0;
+    Render render = nullptr;
+    Protocol protocol{};
+  };
+
   BytesView rights_of_command(const region::Request& transaction) const;
   KeyScope scope_of_command(const region::Request& transaction) const;
   Status choose_group(const region::Request& transaction, BytesView key);
@@ -91,10 +100,12 @@ class KeyCommands final : public region::TransactionCommands {
   bool has_short_read_ = false;
   bool has_written_ = false;  // Scripts do not count, because a failed script undoes its own writes.
   CommandRun run_;
+  Render render_ = nullptr;  // This writes the reply of a command that has no coroutine.
   std::vector<Conversation::Asked> asked_;
   size_t answered_ = 0;  // how many requests of `asked_` have been answered
   std::vector<Bytes> replies_;
-  std::vector<Bytes> replies_of_part_;  // responses to encoded requests, while the transaction stays open
+  std::vector<Bytes> replies_of_part_;    // responses to encoded requests, while the transaction stays open
+  std::vector<Provisional> provisional_;  // The indexes ascend.
   size_t reply_bytes_ = 0;
   uint64_t steps_ = 0;
   std::optional<size_t> last_large_;  // the index in replies_ of the last large reply that was kept

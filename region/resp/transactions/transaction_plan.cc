@@ -200,11 +200,21 @@ class Planner {
     for (GroupCommands& group : trial.groups) {
       if (group.pieces.empty() || is_elsewhere(index, group)) continue;
       confine(group, index);
+      if (group.writes && !plan_.placement().is_whole(group.key.database()))
+        delete_keys_of_contexts(group, index);
       if (!plan_.placement().is_whole(group.key.database())) continue;
       group.pieces.push_back(
           {.command = index, .left_out = 1});  // The database may be too large for one update.
       group.writes = true;
     }
+  }
+
+  // The commit will delete these keys in the flush's place, which their commands on siblings may not allow.
+  void delete_keys_of_contexts(GroupCommands& group, uint32_t flush) const {
+    for (const Piece& piece : std::vector(group.pieces))
+      if (is_atolls_own(*commands_[piece.command].command))
+        group.pieces.push_back(
+            {.command = flush, .left_out = 1, .left_out_key = plan_.keys_of(piece.command).front()});
   }
 
   bool is_early(const Step& step) const {

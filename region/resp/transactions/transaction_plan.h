@@ -97,9 +97,10 @@ class TransactionPlan {
   Result<std::deque<Step>> steps() const;
   // Makes each command a step of its own, which needs no transaction at any coordinator.
   std::deque<Step> steps_of_single_commands() const;
-  // Siblings can be read only when the key's writes are stored. This divides a step on one group into its one
-  // update, and the reads of siblings that no later command can affect. The update keeps the keys locked
-  // until those reads have run. Returns no steps if the step has no such reads.
+  // A coordinator reads the siblings of a key only from stored values if it is older than version 0.8, or if
+  // the key's update is very large. This divides a step on one group into its one update, and the reads of
+  // siblings that no later command can affect. The update keeps the keys locked until those reads have run.
+  // Returns no steps if the step has no such reads.
   std::vector<Step> postpone_sibling_reads(const Step& step) const;
 
   const std::vector<QueuedCommand>& commands() const { return commands_; }
