@@ -283,6 +283,32 @@ TEST_CASE("commits: ATOLL.CONFLICTS stands between commands on keys, they commit
   CHECK(order == "LT");
 }
 
+TEST_CASE("commits: a conflict is restored between reads, only the later reads see its value (G14)",
+          "[region]") {
+  TransactionWorld world(WorldOptions{.regions = 2, .partitions = 4, .by_slots = true});
+  RedisClient &client = world.connect(world.other), &far = world.connect(world.node(1, 0));
+  client.node().region_of = [](NodeNumber) { return "region"; };
+  world.cut_regions(kEu, kUs);
+  world.ask(client, {"SET", "k", "old"});
+  world.run_for(Duration::seconds(1));
+  world.ask(far, {"SET", "k", "new"});
+  world.heal();
+  REQUIRE(world.run_until([&] { return world.converged(); }));
+  const Bytes listing = world.ask(client, {"ATOLL.CONFLICTS"});
+  const size_t id_at = listing.find('\n', listing.find("\nid\r\n$") + 5) + 1;
+  const Words restore{"ATOLL.CONFLICTS", "RESTORE", listing.substr(id_at, listing.find('\r', id_at) - id_at)};
+  const Words read{"GET", "k"}, other{"EXISTS", "other"}, script{"EVAL_RO", "return 1", "1", "{k}s"};
+  for (const Commands& refused : {Commands{read, restore, read}, Commands{read, restore, script},
+                                  Commands{{"SET", "other", "v"}, restore, read}})
+    CHECK_THAT(world.exec(client, refused), Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED"));
+  if (GENERATE(false, true))
+    CHECK(world.exec(client, {read, restore, other}) == "*3\r\n$3\r\nnew\r\n:1\r\n:0\r\n");
+  else
+    CHECK(world.exec(client, {other, restore, read}) == "*3\r\n:0\r\n:1\r\n$3\r\nold\r\n");
+  CHECK(world.exec(client, {read, {"ATOLL.CONFLICTS", "DROP", restore[2]}, read}) ==
+        "*3\r\n$3\r\nold\r\n:0\r\n$3\r\nold\r\n");
+}
+
 TEST_CASE("commits: a job follows a flush, the flush spares what a worker makes of the job", "[region]") {
   CommitWorld world;
   const Words before = GENERATE(Words{"PING"}, Words{"SELECT", "0"}, Words{"SET", "x", "v"},

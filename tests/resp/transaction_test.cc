@@ -346,9 +346,9 @@ TEST_CASE("RESP transaction: a command would split the commit, nothing is done",
   CHECK(at.get().idle());
 }
 
-TEST_CASE("RESP transaction: a conflict is settled between two reads, nothing is done", "[resp]") {
+TEST_CASE("RESP transaction: a conflict is settled between a write and a read, nothing is done", "[resp]") {
   Groups at;
-  at.queue({{"GET", "a"}, {"ATOLL.CONFLICTS", "RESTORE", "id"}, {"GET", "b"}});
+  at.queue({{"DEL", "a"}, {"ATOLL.CONFLICTS", "RESTORE", "id"}, {"GET", "b"}});
   at.send({"EXEC"});
   CHECK(at.asked.empty());
   CHECK(at.output().starts_with("-EXECABORT nothing was done: NOTOFFERED found 'atoll.conflicts' between"));

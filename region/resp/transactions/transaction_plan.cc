@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <optional>
 #include <set>
 #include <unordered_map>
 #include <utility>
 
+#include "region/request/request_conflict.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/transactions/commit_settings.h"
@@ -92,6 +94,12 @@ class Planner {
   }
 
  private:
+  // These are the indexes of two commands. The default spans no command.
+  struct Span {
+    uint32_t first = UINT32_MAX, last = 0;
+  };
+  static constexpr int kBitsBesideId = 64 - region::kIdHashBits;
+
   bool is_on_keys(uint32_t index) const {
     const Command& command = *commands_[index].command;
     if (command.keys.empty())
@@ -176,13 +184,43 @@ class Planner {
       steps_.push_back({.command = index});
       return;
     }
-    const bool may_follow = index >= end_of_keys_ || (!settles && index >= end_of_writes_);
-    if (!may_follow && (settles || has_writes_))
+    // RESTORE and DROP pass reads only if the commit writes nothing. No command on keys can see a DROP.
+    const bool passes_only_reads = settles && end_of_writes_ == 0;
+    const auto [first_read, last_read] = passes_only_reads ? reads_of_restored(index) : Span{0, UINT32_MAX};
+    const bool may_follow = index >= end_of_keys_ || (settles ? last_read < index : index >= end_of_writes_);
+    const bool may_precede =
+        settles ? first_read > index && !has_watches_ && !has_late_conflicts_ : !has_writes_;
+    has_late_conflicts_ = has_late_conflicts_ || may_follow;
+    if (!may_follow && !may_precede)
       refusal_ = {ErrorCode::not_offered,
                   "found 'atoll.conflicts' between commands on keys, which have to commit together; move it "
                   "before or behind all of them"};
     if (!may_follow) early_walks_end_ = index + 1;
     following_.push_back({.command = index, .is_early = !may_follow});
+  }
+
+  // Returns the first and the last command that may read what this RESTORE or DROP changes. The id of a
+  // conflict begins with the first bits of its key's hash.
+  Span reads_of_restored(uint32_t index) {
+    const std::vector<Bytes>& words = commands_[index].words;
+    const std::optional<uint64_t> hash = region::first_hash_of(words[2]);
+    if (!hash || !equals(words[1], "restore")) return {};
+    if (!reads_by_hash_) index_reads();
+    const auto at = reads_by_hash_->find(*hash >> kBitsBesideId);
+    const Span named = at == reads_by_hash_->end() ? Span() : at->second;
+    return {std::min(named.first, unnamed_reads_.first), std::max(named.last, unnamed_reads_.last)};
+  }
+
+  void index_reads() {
+    reads_by_hash_.emplace();
+    for (uint32_t index = 0; index < commands_.size(); ++index) {
+      if (!is_on_keys(index)) continue;
+      const auto extend = [index](Span& span) { span = {std::min(span.first, index), index}; };
+      if (may_compute_keys(commands_[index]) || commands_[index].command->keys.empty())
+        extend(unnamed_reads_);
+      for (const KeyView key : plan_.keys_of(index))
+        extend((*reads_by_hash_)[plan_.placement().place(key).hash >> kBitsBesideId]);
+    }
   }
 
   void run_following_first() { std::ranges::move(std::exchange(following_, {}), std::back_inserter(steps_)); }
@@ -438,8 +476,11 @@ class Planner {
   std::optional<uint32_t> first_computing_;  // the first command that may compute keys in a spread database
   bool selects_ = false, checks_watches_early_ = false;
   const bool has_watches_;
-  bool has_listing_ = false;  // `following_` has a listing.
-  bool has_writes_ = false;   // The commit has a write, or `following_` has a flush.
+  bool has_listing_ = false;         // `following_` has a listing.
+  bool has_writes_ = false;          // The commit has a write, or `following_` has a flush.
+  bool has_late_conflicts_ = false;  // An ATOLL.CONFLICTS in `following_` runs after the commit.
+  std::optional<std::map<uint64_t, Span>> reads_by_hash_;
+  Span unnamed_reads_;  // These commands may read keys that they do not name.
   std::deque<Step> steps_;
   Step commit_;
   std::deque<Step> following_;  // These steps run after the commit, unless is_early().
