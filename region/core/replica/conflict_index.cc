@@ -6,6 +6,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/base/reply_records.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/replica/conflicts.h"
 #include "crdt/replica/extent_losses.h"
@@ -169,6 +170,7 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& s
   if (canary("conflict_not_listed")) fresh = true;
   const bool journals = crdt::journals(section.parts);
   if (fresh && !journals && !watches_any()) return {};
+  if (is_reply_record(section.key)) return {};  // The index lists no records, so a look would be wasted.
   const KeyPlace at = placement_.place(section.key);
   const bool watched = watches(at.hash);
   if (fresh && !journals && !watched) return {};

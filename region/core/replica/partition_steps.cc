@@ -77,7 +77,8 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
     if (observer != nullptr) observer->after_merge(*this, false);
   } else {
     crdt::PlainItems::apply(data_, delta, encoded, {found_items, delta.dot().actor == node_.actor()});
-    for (const auto& section : delta.sections()) index(section, false);
+    for (const auto& section : delta.sections())
+      if (!section.parts.empty()) index(section, false);
     if (observer != nullptr) observer->after_merge(*this, false);
   }
   if (changes.is_on()) changes.store_if_full(batch);
