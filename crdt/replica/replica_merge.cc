@@ -606,6 +606,11 @@ void Replica::strip_retired(size_t rows_max) {
 // Requires: the version vector lacks the update's dot, which would make the section's values count as
 // removed.
 void Replica::merge_section(const Delta& delta, const SectionView& section) {
+  if (section.parts.empty()) {
+    remembered_.reset();
+    clock_.join(delta.dots);
+    return;
+  }
   const At at = locate(section.key);
   merge_key(at, delta.contexts, section.parts, &delta.dots);
   if (rows_.indexes_any() && !section.parts.empty() && section.parts.front().name.tag == RowTag::header &&
