@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bitset>
+#include <utility>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/placement.h"
@@ -11,38 +12,44 @@ namespace atolldb {
 
 namespace {
 constexpr size_t kRecordMarkBytes = 6, kRecordMarkAt = kReplyRecordIdBytes - kRecordMarkBytes;
+constexpr size_t kRecordMarkBits = 8 * kRecordMarkBytes;
+constexpr uint64_t kAllBitsOfMark = (uint64_t{1} << kRecordMarkBits) - 1;
 
 BytesView id_of_record(KeyView record) {
   return record.bytes().substr(kReplyRecordPrefix.size(), kReplyRecordIdBytes);
 }
 
-Bytes mark_of_record_id(BytesView id) {
-  Bytes mark;
-  append_big_endian(mark, siphash24({}, id.substr(0, kRecordMarkAt)));
-  mark.resize(kRecordMarkBytes);
-  return mark;
+// A mark consists of the highest bytes of this hash, or of the inverted hash.
+uint64_t hash_of_record_id(BytesView id) { return siphash24({}, id.substr(0, kRecordMarkAt)); }
+
+Bytes marked_id(BytesView id, uint64_t hash) {
+  Bytes marked(id.substr(0, kRecordMarkAt));
+  append_big_endian(marked, hash);
+  marked.resize(kReplyRecordIdBytes);
+  return marked;
 }
 
-Bytes inverted(Bytes mark) {
-  for (char& byte : mark) byte = static_cast<char>(~byte);
-  return mark;
+// Returns the bits in which the key's mark differs from the mark of a reply record.
+uint64_t flipped_bits_of_mark(KeyView key) {
+  const BytesView id = id_of_record(key);
+  const uint64_t mark = read_big_endian(id.substr(kReplyRecordIdBytes - sizeof(uint64_t)));
+  return (mark ^ (hash_of_record_id(id) >> (64 - kRecordMarkBits))) & kAllBitsOfMark;
 }
 }  // namespace
 
 bool has_record_mark(KeyView key) {
-  const BytesView id = id_of_record(key);
-  const Bytes mark = mark_of_record_id(id);
-  return id.ends_with(mark) || id.ends_with(inverted(mark));
+  const uint64_t flipped = flipped_bits_of_mark(key);
+  return flipped == 0 || flipped == kAllBitsOfMark;
 }
 
 bool is_transaction_record(KeyView key) {
-  return has_record_shape(key) && id_of_record(key).ends_with(inverted(mark_of_record_id(id_of_record(key))));
+  return has_record_shape(key) && flipped_bits_of_mark(key) == kAllBitsOfMark;
 }
 
 Key transaction_record_of(KeyView owner, BytesView transaction_id, uint8_t chunk) {
   static_assert(kTransactionIdBytes + 1 == kRecordMarkAt);
   const Bytes id = Bytes(transaction_id) + static_cast<char>(chunk);
-  return unmarked_record_of(owner, id + inverted(mark_of_record_id(id)));
+  return unmarked_record_of(owner, marked_id(id, ~hash_of_record_id(id)));
 }
 
 bool has_random_record_id(KeyView key) {
@@ -54,18 +61,22 @@ bool has_random_record_id(KeyView key) {
 }
 
 Key unmarked_record_of(KeyView owner, BytesView id) {
-  return {Bytes(kReplyRecordPrefix).append(id).append(owner.bytes()), owner.database()};
+  Bytes name;
+  name.reserve(kReplyRecordHeadBytes + owner.size());
+  name.append(kReplyRecordPrefix).append(id).append(owner.bytes());
+  return {std::move(name), owner.database()};
 }
 
 Key reply_record_of(KeyView owner, BytesView id) {
-  return unmarked_record_of(owner, Bytes(id.substr(0, kRecordMarkAt)) + mark_of_record_id(id));
+  return unmarked_record_of(owner, marked_id(id, hash_of_record_id(id)));
 }
 
 // Version 0.4 has no slots. With slots, an unmarked key can therefore always follow its owner, as in
 // format 12.
 KeyView Placement::anchor_of(KeyView key) const {
-  if (has_record_mark(key)) key = owner_of_record(key);
-  return by_slots && has_record_shape(key) ? owner_of_record(key) : key;
+  const KeyView owner = owner_of_record(key);
+  if (!by_slots) return has_record_mark(key) ? owner : key;
+  return has_record_shape(owner) && has_record_mark(key) ? owner_of_record(owner) : owner;
 }
 
 KeyPlace Placement::place_record_shaped(KeyView key, std::optional<PartitionId> holder) const {
