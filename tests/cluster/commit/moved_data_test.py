@@ -127,7 +127,7 @@ class PointInTime(FollowerTest):
                 times.append(self.restorable_after(now_ms() + 1))
         for time_ms in times:
             keys = self.export_at(time_ms)
-            jobs = [job for (_, name), key in keys.items() if name.startswith("queue") for job in key["items"]]
+            jobs = [job["value"] for (_, name), key in keys.items() if name.startswith("queue") for job in key["items"]]
             balances = [int(key["value"]) for (_, name), key in keys.items() if name.startswith("account")]
             self.assertEqual(sorted(jobs), sorted(f"job-{job}" for job in range(JOBS)))
             self.assertTrue(any(balances), json.dumps(balances))
