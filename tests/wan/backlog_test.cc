@@ -34,6 +34,25 @@ std::vector<std::string> drained(Backlog& backlog, size_t refusals, const Verdic
 
 }  // namespace
 
+TEST_CASE("backlog: large deltas pass a first delta with prerequisites, even if there is no room (rule 117)",
+          "[wan]") {
+  Backlog backlog;
+  REQUIRE(backlog.add(kA, {.dot = {kActor, 1}, .bytes = "a1", .has_prerequisites = true}));
+  REQUIRE(add(backlog, kB, "b1"));
+  REQUIRE(add(backlog, kA, "a2" + Bytes(Backlog::kSmallBytesMax, ' ')));
+  CHECK_FALSE(backlog.must_be_passed(kA));
+  REQUIRE(add(backlog, kB, "b2" + Bytes(Backlog::kBytesMax, ' ')));
+  CHECK(backlog.must_be_passed(kA));
+  CHECK_FALSE(backlog.must_be_passed(kB));
+
+  std::vector<std::string> offered;
+  backlog.drain_small(SIZE_MAX, [&](const Backlog::Stream&, const Backlog::Delta& delta) {
+    offered.push_back(delta.bytes.substr(0, 2));
+    return false;
+  });
+  CHECK(offered == std::vector<std::string>{"a1", "a2", "b1"});
+}
+
 TEST_CASE("backlog: one stream may not enter now, the others do, and it keeps its order", "[wan]") {
   Backlog backlog;
   for (const char* delta : {"a1", "a2"}) REQUIRE(add(backlog, kA, delta));

@@ -28,12 +28,18 @@ class Backlog {
     bool removes = false;                           // The delta does nothing else.
     uint64_t group = 0;                             // a hash of the name of its keys' group
     std::shared_ptr<const crdt::DotSet> held = {};  // of the Batch that has brought the delta
+    bool has_prerequisites = false;
   };
 
   bool empty() const { return streams_.empty(); }
   // What was dropped may be asked for again: half of it is left for what is under way already.
   bool takes_more() const { return bytes_ < kBytesMax / 2; }
   bool holds(const Stream& stream) const { return streams_.contains(stream); }
+  // Returns whether an arriving delta of this stream has to be tried at once, because add() would drop it,
+  // and the stream's first delta may depend on it.
+  bool must_be_passed(const Stream& stream) const {
+    return bytes_ >= kBytesMax && streams_.at(stream).may_await_later_deltas();
+  }
   const std::deque<Stream>& streams() const { return turns_; }
   // Returns those of `dots` that do not wait here.
   crdt::DotSet absent(const Stream& stream, crdt::DotSet dots) const {
@@ -95,14 +101,16 @@ class Backlog {
   void drain_removes(size_t count, const Enters& enters) {
     if (removes_ > 0)
       drain_out_of_turn(
-          count, [](const Delta& delta) { return delta.removes; }, enters);
+          count, [](const Delta& delta, bool) { return delta.removes; }, enters);
   }
   // Does the same for small deltas, so that a key that is busy for long does not delay the other keys. Large
-  // deltas would cost too much to offer again and again.
+  // deltas would cost too much to offer again and again, so they pass only where they may be awaited.
   template <typename Enters>
   void drain_small(size_t count, const Enters& enters) {
-    drain_out_of_turn(
-        count, [](const Delta& delta) { return delta.bytes.size() <= kSmallBytesMax; }, enters);
+    const auto may_pass = [](const Delta& delta, bool may_be_awaited) {
+      return delta.bytes.size() <= kSmallBytesMax || may_be_awaited;
+    };
+    drain_out_of_turn(count, may_pass, enters);
   }
 
  private:
@@ -111,6 +119,9 @@ class Backlog {
     crdt::DotSet dots;  // of those
     crdt::DotSet came;  // of those and of what has entered since the first of them came
     std::map<uint64_t, crdt::DotSet> of_group;  // `dots` by group
+
+    // A delta that is sent again arrives behind later deltas, whose prerequisites can depend on it.
+    bool may_await_later_deltas() const { return !deltas.empty() && deltas.front().has_prerequisites; }
   };
   // Returns false if a delta has to go on waiting. Otherwise the stream is removed, except from `turns_`.
   template <typename Enter>
@@ -133,8 +144,10 @@ class Backlog {
   void drain_out_of_turn(size_t count, const MayPass& may_pass, const Enters& enters) {
     size_t seen = 0, refused = 0;
     for (auto& [stream, waiting] : streams_) {
+      const bool is_awaited = waiting.may_await_later_deltas();
       std::erase_if(waiting.deltas, [&, &of = stream, &from = waiting](const Delta& delta) {
-        if (!may_pass(delta) || seen++ < refused_ || count == 0 || refused == kRefusedMax) return false;
+        if (!may_pass(delta, is_awaited) || seen++ < refused_ || count == 0 || refused == kRefusedMax)
+          return false;
         if (!enters(of, delta)) return ++refused, false;
         --count;
         forget(from, delta);

@@ -7,6 +7,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/deltas/delta.h"
+#include "crdt/deltas/prerequisites.h"
 #include "wan/core/streams.h"
 
 namespace atolldb::wan {
@@ -22,7 +23,9 @@ bool Streams::park(const Key& key, Receiving& receiving, BytesView delta,
                              ? Backlog::kAllGroups
                              : siphash24(placement.seed, placement.stored_group_of(decoded->key).bytes()) +
                                    decoded->key.database();
-  if (backlog_.add(key, {decoded->dot(), Bytes(delta), crdt::only_removes(*decoded), group, held}))
+  const bool has_prerequisites = crdt::has_prerequisites(delta) && !canary("waiting_move_blocks_stream");
+  if (backlog_.add(
+          key, {decoded->dot(), Bytes(delta), crdt::only_removes(*decoded), group, held, has_prerequisites}))
     return true;
   if (!misses(key.first, receiving)) receiving.missing = decoded->dot();
   if (!std::exchange(receiving.dropped, true)) dropped_.push_back(key);

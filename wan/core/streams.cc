@@ -444,11 +444,13 @@ bool Streams::receive(NodeNumber from, const Batch& batch, crdt::DotSet* of_parc
   std::vector<BytesView> unready;
   std::shared_ptr<const crdt::DotSet> held;
   for (const BytesView delta : batch.deltas) {
-    const Backlog::Entered entered = backlog_.holds(key) ? Backlog::Entered::not_now : try_enter(delta);
+    const bool queues = backlog_.holds(key);
+    if (queues && backlog_.must_be_passed(key) && try_enter(delta) == Backlog::Entered::yes) continue;
+    const Backlog::Entered entered = queues ? Backlog::Entered::not_now : try_enter(delta);
     if (entered == Backlog::Entered::behind || entered == Backlog::Entered::never) unready.push_back(delta);
     if (entered != Backlog::Entered::not_now) continue;
     if (!held) held = std::make_shared<const crdt::DotSet>(batch.held);
-    if (!park(key, receiving, delta, held)) break;
+    if (!park(key, receiving, delta, held) && !crdt::has_prerequisites(delta)) break;
   }
   // Retries the blocked deltas. If a sync brought an update before its delta, that delta can come after
   // deltas that depend on it.

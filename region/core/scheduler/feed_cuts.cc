@@ -223,9 +223,9 @@ void FeedCuts::lose_part(KeyView record) {
     if (cut.awaited.contains(record)) fail(cut);
 }
 
-// The clock of the node that has made those transactions may have been ahead.
+// A part's log entry is never earlier than the part, and the partition's time is past all its entries.
 void FeedCuts::note_unknown_parts() {
-  latest_ = std::max(latest_, crdt::Hlc::from_wall(term_.next_stamp().wall_ms() + AgreedTime::kAgreeMs));
+  latest_ = std::max(latest_, term_.next_stamp());
   for (Cut& cut : cuts_)
     if (!cut.awaited.empty()) fail(cut);
 }

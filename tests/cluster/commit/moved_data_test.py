@@ -115,6 +115,27 @@ class LostRegion(ClusterTest):
         wait_until("the survivors have all jobs", lambda: len(self.jobs_at(survivor)) == JOBS)
 
 
+class Backlog(ClusterTest):
+    def test_large_backlog_of_moves_drains(self) -> None:
+        """The updates that wait for other partitions are several times as large as the receiver's queue."""
+        self.cluster = self.enterContext(Cluster("eu,us", nodes=1))
+        origin, other = (self.enterContext(Client(self.cluster.port(node))) for node in ("eu-1", "us-1"))
+        names, value = [f"document:{number}" for number in range(1000)], os.urandom(40_000)
+
+        def replace_documents(_client: int) -> None:
+            with Client(self.cluster.port("eu-1")) as client:
+                for _ in range(60):
+                    chosen = random.sample(names, 3)
+                    execute(client, [words for name in chosen for words in (["DEL", name], ["HSET", name, "v", value])])
+
+        self.cluster.cut("eu", "us")
+        with ThreadPoolExecutor(12) as pool:
+            list(pool.map(replace_documents, range(12)))
+        self.cluster.heal()
+        wait_until("the backlog is empty", lambda: self.cluster.metrics("eu-1")["atoll_outbox_entries"] == 0)
+        self.assertEqual(insist(other, "EXISTS", *names), insist(origin, "EXISTS", *names))
+
+
 class PointInTime(FollowerTest):
     def test_every_restorable_time_holds_whole_transactions(self) -> None:
         self.begin(nodes=3, partitions=16)

@@ -25,6 +25,14 @@ class MoveStage : public TwoPhaseStage {
     }
   }
 
+  // Returns a list of another group in the partition of `lists[index]`.
+  Bytes list_beside(size_t index) const {
+    const Placement& placement = world.revision().file.placement;
+    for (int number = 0;; ++number) {
+      Bytes list = "{beside" + std::to_string(number) + "}";
+      if (placement.partition_of_key(Key(list)) == placement.partition_of_key(Key(lists[index]))) return list;
+    }
+  }
   void push(const Bytes& list, const Bytes& job) {
     ask(0, "RPUSH " + list + " " + job);
     run_ms(1'000);
@@ -187,6 +195,29 @@ void move_lies_in_backlog(uint64_t seed) {
   s.run_ms(10'000);
   s.destroy_origin();
   s.expect_job(MoveStage::kFirstJob);
+}
+
+// Two large jobs move in opposite directions. The first job's addition is lost on its way, so it arrives
+// behind the second job's removal. That removal awaits an addition which stands behind the first removal.
+void moves_wait_in_circle(uint64_t seed) {
+  MoveStage s(seed);
+  const Bytes first = MoveStage::kFirstJob + Bytes(20'000, 'x');
+  const Bytes second = MoveStage::kSecondJob + Bytes(20'000, 'x');
+  const Bytes near = s.list_beside(0), far = s.list_beside(1);
+  s.push(s.lists[0], first);
+  s.push(far, second);
+  const auto later = s.hold(s.move(far, near), CommitRole::decide);
+  s.world.network().loses = [](uint32_t from, uint32_t to, BytesView frame) {
+    return from == 1 && to >= MoveStage::kSurvivor && frame.contains(MoveStage::kFirstJob);
+  };
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  s.decide(later);
+  s.run_ms(400);
+  s.world.network().loses = nullptr;
+  s.run_ms(20'000);
+  s.destroy_origin();
+  expect(s.ask(MoveStage::kSurvivor, "EXISTS " + s.lists[0] + " " + far) == "0",
+         "the updates of two moves wait for each other");
 }
 
 // The destination's coordinator in the second region has merged the job, and fails before it can commit it.

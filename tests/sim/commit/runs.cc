@@ -411,6 +411,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: swap, lost record", swap_loses_record},
       {"two phases: swap, lost update", swap_loses_update},
       {"two phases: move in a backlog", move_lies_in_backlog},
+      {"two phases: moves in a circle", moves_wait_in_circle},
       {"two phases: uncommitted destination", destination_is_uncommitted},
       {"two phases: lost prerequisite", origin_loses_prerequisite},
       {"two phases: cuts", cuts_meet_transfers},
