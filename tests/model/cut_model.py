@@ -81,7 +81,8 @@ class Cut:
         elif s.stamp is None:
             stamp = d.clock if self.mutation.startswith("the decision ignores") else max(d.clock, p.stamp)
             d = self.begin_part(d, stamp)
-            yield "work: log the decision", s._replace(partitions=(p, d._replace(part="open", stamp=stamp)), stamp=stamp)
+            logged = d._replace(part="open", stamp=stamp)
+            yield "work: log the decision", s._replace(partitions=(p, logged), stamp=stamp)
         elif d.part == "open":
             yield "work: commit the decision", s._replace(partitions=(p, self.end_part(d, s.stamp)))
         elif p.part == "open":

@@ -46,11 +46,12 @@ CutState FeedCuts::ordinary_state() const {
 }
 
 bool FeedCuts::may_arm(crdt::Hlc cut) const {
-  return cut != crdt::Hlc{} && (latest_ <= cut || canary("late_cut_counts")) &&
+  return cut != crdt::Hlc{} && latest_ <= cut &&
          cut.wall_ms() <= term_.node.data_time_ms() + kCutAheadMsMax && cuts_.size() < kCutsOfPartitionMax;
 }
 
 void FeedCuts::read(const Request& request, const ReplyTo& to, Instant deadline) {
+  if (canary("late_cut_counts")) latest_ = {};
   if (Result<ChangeQuery> query = change_query_of(request); query && may_arm(query->cut)) {
     cuts_.push_back({request, to, deadline, std::move(*query)});
     return;
@@ -140,10 +141,10 @@ void FeedCuts::close(Cut& cut) {
   const crdt::Hlc time = crdt::Hlc::from_wall(cut.query.cut.wall_ms());
   cut.closed_at = term_.now();
   cut.state = {latest_, time};
-  if (canary("late_cut_counts")) cut.state.latest = {};
-  if (!canary("cut_leaves_clock_behind")) follow_stamp(term_.node, term_.work, cut.query.cut);
+  const bool advances_clock = !canary("cut_leaves_clock_behind");
+  if (advances_clock) follow_stamp(term_.node, term_.work, cut.query.cut);
   std::optional<ChangePage> last = read_pages(cut, cut.query);
-  const bool is_past = term_.next_stamp() > cut.query.cut || canary("cut_leaves_clock_behind");
+  const bool is_past = term_.next_stamp() > cut.query.cut || !advances_clock;
   if (!last || !last->complete || !is_past) return fail(cut);
   cut.query.cursor = std::move(last->cursor);
   for (const OpenPart& part : open_parts_())
@@ -192,13 +193,12 @@ bool FeedCuts::add_part(Cut& cut, const Dot& dot) {
 // -- Transactions
 
 void FeedCuts::begin_part(crdt::Hlc stamp) {
+  if (canary("later_part_enters_cut")) return follow_stamp(term_.node, term_.work, stamp);
   for (Cut& cut : cuts_)
-    if (!cut.closed_at && stamp > cut.query.cut && !canary("later_part_enters_cut")) close(cut);
+    if (!cut.closed_at && stamp > cut.query.cut) close(cut);
   // A timestamp from a wrong clock would otherwise keep all cuts from succeeding until its time has come.
   follow_stamp(term_.node, term_.work, stamp);
-  if (!canary("later_part_enters_cut"))
-    latest_ =
-        std::max(latest_, stamp.wall_ms() <= term_.node.peer_time_ms_max() ? stamp : term_.next_stamp());
+  latest_ = std::max(latest_, stamp.wall_ms() <= term_.node.peer_time_ms_max() ? stamp : term_.next_stamp());
 }
 
 void FeedCuts::end_part(KeyView record, crdt::Hlc stamp, const Dot& dot) {
