@@ -97,6 +97,9 @@ class WanPort final : public wan::Port {
   void pull(PartitionId partition, NodeNumber from, crdt::DotSet lacks) override {
     node_.exchanges().want(partition, from, false, std::move(lacks));
   }
+  void note_offered(PartitionId partition, const crdt::DotSet& dots) override {
+    node_.exchanges().note_offered(partition, dots);
+  }
   Duration sync_delay(NodeNumber node) const override { return node_.exchanges().send_delay(node); }
   bool pulls(PartitionId partition) const override { return node_.exchanges().wanted(partition); }
   // Returns 0, which disables backlog syncs, if a sync would have to send the whole partition (rule 42).

@@ -100,6 +100,7 @@ void Streams::offer_backlog(const Key& key, Sending& sending) {
   const crdt::DotSet* lacks =
       syncs_.take_offer(now_.monotonic, key, port_.delay(sending.target) + port_.sync_delay(sending.target));
   if (lacks == nullptr) return;
+  port_.note_offered(key.first, *lacks);
   send(sending.target, Exchange{key.first, *lacks});
   if (canary("backlog_sync_assumed"))
     sending.stream.acknowledge(now_.monotonic, port_.outbox(key.first), *lacks);

@@ -128,6 +128,8 @@ class Port {
   virtual bool may_have_prerequisites(PartitionId /*partition*/, const crdt::DotSet& /*dots*/) const {
     return false;
   }
+  // A sync is about to be offered in place of these updates, which the stream could deliver too.
+  virtual void note_offered(PartitionId /*partition*/, const crdt::DotSet& /*dots*/) {}
   virtual Placement placement() const { return {}; }
   // Returns the number of store entries that one step of background work may read.
   virtual size_t walked_max() const { return 1; }

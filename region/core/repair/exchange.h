@@ -139,7 +139,10 @@ class Exchanges {
   void drop_scans(PartitionId partition) {
     std::erase_if(scans_, [&](const auto& scan) { return scan.second.partition == partition; });
     told_uncommitted_.erase(partition);
+    offered_.erase(partition);
   }
+  // Another region may pull the partition only to spare the stream these updates (rule 42).
+  void note_offered(PartitionId partition, const crdt::DotSet& dots) { offered_[partition].join(dots); }
 
   void on_pull(NodeNumber from, const Pull& pull);
   void on_chunk(NodeNumber from, const Chunk& chunk);
@@ -219,6 +222,8 @@ class Exchanges {
     Bytes sent_cursor;  // the cursor of the chunk that was sent last
     Instant sent{INT64_MIN / 2};
     bool far = false;  // The receiver is in another region.
+    // This is the receiver's version vector if the stream could deliver the same updates as this sync.
+    std::optional<crdt::DotSet> streamable_from;
     // The receiver is no replica in this region, so the updates sent to it must commit first (may_end()).
     bool outside = false;
     bool lost = false;  // The receiver is recovering from an empty or outdated disk.
@@ -411,6 +416,7 @@ class Exchanges {
   // Updates that a sync has sent to another region or a future replica, but that did not commit in time.
   // Further syncs to such receivers wait until these updates commit.
   std::map<PartitionId, crdt::DotSet> told_uncommitted_;
+  std::map<PartitionId, crdt::DotSet> offered_;  // See note_offered().
   struct Later {
     Pull pull;
     Bytes cursor, sums;  // the bytes that the views in `pull` refer to

@@ -169,7 +169,12 @@ Exchanges::Step Exchanges::send_chunk(Partition& partition, Scans::iterator scan
   Chunk out;
   Held held;
   out.cursor = cursor;
-  const Step filled = order == Step::failed || give_up_if_late(partition, serving)
+  // A move has begun since the offer, and this sync would bring it without its prerequisites (rule 117).
+  const bool must_be_streamed = serving.streamable_from &&
+                                !serving.streamable_from->covers(partition.backlog.dependent) &&
+                                !canary("running_sync_passes_prerequisites");
+  if (must_be_streamed) serving.failure.why = PullGone::Why::unresumable;
+  const Step filled = order == Step::failed || must_be_streamed || give_up_if_late(partition, serving)
                           ? Step::failed
                           : fill(partition, serving, scan->first, out, held);
   are_scans_reading_ = are_scans_reading_ || filled == Step::reading;
@@ -316,6 +321,12 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   serving.far = !is_near(from);
   serving.outside = is_outside(partition, from);
   serving.lost = pull.lost_start != 0;
+  if (const auto offered = offered_.find(partition.id);
+      offered != offered_.end() && serving.far && !serving.lost && !pull.had.covers(offered->second)) {
+    const auto is_own = [this](const Actor& actor) { return is_near(actor.node); };
+    const crdt::DotSet own = crdt::restrict_to(partition.commits.committed(), is_own);
+    if (partition.backlog.can_deliver(crdt::minus(own, pull.had))) serving.streamable_from = pull.had;
+  }
   if (serving.lost && serving.far && node_.compatibility.allows(Feature::node_watermarks))
     serving.covered = partition.remote.covered_of(node_.region_of(from));
   serving.epoch = partition.highest();

@@ -44,6 +44,7 @@ Placed Router::forward(Job& job, NodeNumber to) {
     Request inquiry = inquiry_about(job.request);
     // The inquiry queues behind its write, which may wait for up to a minute.
     if (is_patient(job.request)) mark_as_patient(inquiry);
+    inquiry.passes_holds = continues_commit(job.request);
     work_.out.forward(to, message, inquiry);
   } else if (may_have_sources(job.request)) {
     scripts_.forward(to, message, job.request);

@@ -65,6 +65,7 @@ void Router::execute_and_keep(Job&& job, Coordinator& coordinator) {
   if (!to.inquires) return coordinator.execute(to.job->request, to, to.job->deadline);
   Request inquiry = inquiry_about(to.job->request);
   if (is_patient(to.job->request)) mark_as_patient(inquiry);
+  inquiry.passes_holds = continues_commit(to.job->request);
   coordinator.execute(inquiry, to, to.job->deadline);
 }
 

@@ -8,6 +8,7 @@
 #include "region/core/scheduler/next_expiry.h"
 #include "region/request/request_commit.h"
 #include "region/request/request_list.h"
+#include "region/request/request_receipt.h"
 
 namespace atolldb::region {
 
@@ -129,6 +130,10 @@ bool KeyLocks::yields_to_listing(const Asker& asker) const {
 bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const {
   if (&other == asker.claim) return false;
   const Request& request = asker.request;
+  // A transaction that inquires about its lost request still has other locks, for which `other` may wait.
+  if (request.passes_holds && is_inquiry(request) && other.state() != KeyClaim::State::running &&
+      !canary("inquiry_awaits_rival"))
+    return false;
   const bool is_simple_read =
       reads_key(request.op) && !runs_on_draft(request.op) && !asks_for_member(request);
   switch (other.state()) {

@@ -5,8 +5,9 @@
 namespace atolldb::region {
 
 namespace {
-constexpr Duration kCutLeadMin = Duration::millis(400),
-                   kCutLeadMax = Duration::millis(kCutAheadMsMax * 3 / 4);
+// Two rounds must fit into the two seconds for which a backup's mark serves.
+constexpr Duration kCutLeadMin = Duration::millis(400), kCutLeadMax = Duration::millis(800);
+static_assert(kCutLeadMax < Duration::millis(kCutAheadMsMax));
 // A round is given up this long after its cut, because a partition may be unavailable.
 constexpr Duration kCutPatience = Duration::seconds(2);
 }  // namespace
@@ -39,9 +40,12 @@ bool CutRounds::advance(Instant now) {
     if (failed_rounds_ != 1) lead_ = has_succeeded ? Duration{lead_.ns / 10 * 9} : lead_ * 2;
   }
   cut_ = {};
-  const auto has_page = [](const Reader& reader) { return reader.state.has_value(); };
+  // A round has no flow control, so a reader that has fallen behind first catches up with ordinary pages.
+  const auto is_recent = [now](const Reader& reader) {
+    return reader.state && now - reader.heard < kCutPatience;
+  };
   const bool has_transactions = was_in_round && latest() > latest_before_;
-  if ((has_succeeded && !has_transactions) || !std::ranges::all_of(readers_, has_page)) return was_in_round;
+  if ((has_succeeded && !has_transactions) || !std::ranges::all_of(readers_, is_recent)) return was_in_round;
   begin_round(now);
   return true;
 }

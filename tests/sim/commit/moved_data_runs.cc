@@ -3,6 +3,7 @@
 #include <array>
 #include <set>
 
+#include "tests/region/frames.h"
 #include "tests/sim/commit/stage.h"
 #include "topology/places.h"
 
@@ -192,6 +193,29 @@ void move_lies_in_backlog(uint64_t seed) {
   for (int write = 0; write < 200; ++write) s.set(0, s.lists[0] + "probe", Bytes(500, 'x'));
   s.ask(0, s.move(s.lists[0], s.lists[1]));
   for (uint32_t machine = 3; machine < 6; ++machine) s.world.join(0, machine);
+  s.run_ms(10'000);
+  s.destroy_origin();
+  s.expect_job(MoveStage::kFirstJob);
+}
+
+// The move begins when a sync has been offered for the source's backlog, and before the sync is pulled.
+void move_follows_offer(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
+  s.run_ms(5'000);
+  for (int write = 0; write < 200; ++write) s.set(0, s.lists[0] + "probe", Bytes(500, 'x'));
+  bool is_pulled = false;
+  s.world.network().loses = [&is_pulled](uint32_t from, uint32_t to, BytesView frame) {
+    const bool pulls =
+        from >= MoveStage::kSurvivor && to == 0 && testing::has(frame, region::MessageType::pull);
+    is_pulled = is_pulled || pulls;
+    return pulls;
+  };
+  for (uint32_t machine = 3; machine < 6; ++machine) s.world.join(0, machine);
+  expect(s.world.run_until([&] { return is_pulled; }, Duration::seconds(20)), "no sync is offered");
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  s.world.network().loses = nullptr;
   s.run_ms(10'000);
   s.destroy_origin();
   s.expect_job(MoveStage::kFirstJob);

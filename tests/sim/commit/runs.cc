@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "region/request/request_receipt.h"
 #include "tests/sim/commit/cut_runs.h"
 #include "tests/sim/commit/moved_data_runs.h"
 #include "tests/sim/commit/stage.h"
@@ -21,6 +22,23 @@ void failover_keeps_lock(uint64_t seed) {
   expect(!rival->reply, "a write passes a prepared update after a failover");
   s.decide(transaction);
   s.expect_outcome(true, kPreparedValue + Bytes("+"));
+}
+
+// After a failover, a rival has locked the key of another transaction's lost request.
+void inquiry_meets_rival(uint64_t seed) {
+  TwoPhaseStage s(seed);
+  const auto rival = s.hold_last(
+      "SET " + s.prepared + " " + kPreparedValue + "\nSET " + s.deciding + " " + Bytes(20'000, 'd'),
+      s.prepared);
+  const uint64_t now_ms = s.call(s.client_at, {.op = region::Op::route, .key = Key(s.prepared)}).stamp_ms;
+  Request inquiry = region::inquiry_about(
+      {.key = Key(s.prepared),
+       .id = region::make_receipt_id(RegionId{}, s.world.node(s.client_at), now_ms, 1)});
+  inquiry.passes_holds = true;
+  const region::Response response = s.call(s.client_at, std::move(inquiry));
+  expect(response.outcome == region::Outcome::done && !response.found, "an inquiry waits for a rival's lock");
+  s.decide(rival);
+  s.expect_outcome(true);
 }
 
 void decision_comes_late(uint64_t seed) {
@@ -405,12 +423,14 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: many groups", large_transaction_is_abandoned},
       {"two phases: one replica", [](uint64_t seed) { unguarded_record_is_superseded(seed, true); }},
       {"two phases: early sender", [](uint64_t seed) { unguarded_record_is_superseded(seed, false); }},
+      {"two phases: inquiry under a lock", inquiry_meets_rival},
       {"two phases: deposed", deposed_coordinator_inquires},
       {"two phases: move", move_loses_its_destination},
       {"two phases: two destinations", move_loses_second_destination},
       {"two phases: swap, lost record", swap_loses_record},
       {"two phases: swap, lost update", swap_loses_update},
       {"two phases: move in a backlog", move_lies_in_backlog},
+      {"two phases: move after an offer", move_follows_offer},
       {"two phases: moves in a circle", moves_wait_in_circle},
       {"two phases: uncommitted destination", destination_is_uncommitted},
       {"two phases: lost prerequisite", origin_loses_prerequisite},

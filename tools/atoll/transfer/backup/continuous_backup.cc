@@ -284,9 +284,8 @@ class Recording {
     if (resets_ > 0)
       return "the feed had a gap, and " + counted(resets_, "partition") + " must be read again";
     if (is_torn_ && monotonic_now() - reader_.complete_until().value_or(Instant()) < kLagWarningAfter)
-      return "no moment with only whole transactions could be saved; look for very large transactions, and "
-             "for "
-             "locked keys and wrong clocks in `atoll status`";
+      return "no moment with only whole transactions could be saved; look for very large transactions, "
+             "and for locked keys and wrong clocks in `atoll status`";
     return "the cluster, the network or the backup's storage is too slow for the changes";
   }
 
