@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "region/core/commit/retries.h"
+#include "region/core/routing/inquiries.h"
 #include "region/core/routing/router.h"
 #include "region/core/state/patience.h"
 #include "region/request/request_codec.h"
@@ -41,11 +42,7 @@ Placed Router::forward(Job& job, NodeNumber to) {
   if (may_only_read && !node_.own.joining && partitions_.peek(job.partition) != nullptr)
     message.promised = partitions_.acceptor(job.partition).promise_for(to, node_.journal.durable);
   if (job.unsure && is_inquiry(job.request)) {
-    Request inquiry = inquiry_about(job.request);
-    // The inquiry queues behind its write, which may wait for up to a minute.
-    if (is_patient(job.request)) mark_as_patient(inquiry);
-    inquiry.passes_holds = continues_commit(job.request);
-    work_.out.forward(to, message, inquiry);
+    work_.out.forward(to, message, routed_inquiry_about(job.request));
   } else if (may_have_sources(job.request)) {
     scripts_.forward(to, message, job.request);
   } else {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "region/core/commit/retries.h"
+#include "region/core/routing/inquiries.h"
 #include "region/core/routing/router.h"
 #include "region/core/routing/ways.h"
 #include "region/core/state/patience.h"
@@ -63,10 +64,7 @@ void Router::execute_and_keep(Job&& job, Coordinator& coordinator) {
   to.inquires = job.unsure;
   to.job = std::make_shared<Job>(std::move(job));
   if (!to.inquires) return coordinator.execute(to.job->request, to, to.job->deadline);
-  Request inquiry = inquiry_about(to.job->request);
-  if (is_patient(to.job->request)) mark_as_patient(inquiry);
-  inquiry.passes_holds = continues_commit(to.job->request);
-  coordinator.execute(inquiry, to, to.job->deadline);
+  coordinator.execute(routed_inquiry_about(to.job->request), to, to.job->deadline);
 }
 
 // A cancelled write waits until all open writes of its connection and key are decided, and then goes on with

@@ -27,10 +27,10 @@ void failover_keeps_lock(uint64_t seed) {
 // After a failover, a rival has locked the key of another transaction's lost request.
 void inquiry_meets_rival(uint64_t seed) {
   TwoPhaseStage s(seed);
+  const uint64_t now_ms = s.call(s.client_at, {.op = region::Op::route, .key = Key(s.prepared)}).stamp_ms;
   const auto rival = s.hold_last(
       "SET " + s.prepared + " " + kPreparedValue + "\nSET " + s.deciding + " " + Bytes(20'000, 'd'),
       s.prepared);
-  const uint64_t now_ms = s.call(s.client_at, {.op = region::Op::route, .key = Key(s.prepared)}).stamp_ms;
   Request inquiry = region::inquiry_about(
       {.key = Key(s.prepared),
        .id = region::make_receipt_id(RegionId{}, s.world.node(s.client_at), now_ms, 1)});
