@@ -12,11 +12,6 @@ constexpr int64_t kSurveyWalksOfTick = 2;
 constexpr uint64_t kSyncBytesOfOffer = 512U << 10;  // A sync gets one more offer for each multiple of this.
 // After a failed sync, the stream sends deltas for this long, since a flaky link may never complete a sync.
 constexpr Duration kRestAfterFailedSync = Duration::seconds(60);
-
-// A sync would bring an update's effects without its prerequisites.
-bool must_be_streamed(const Port& port, PartitionId partition, const crdt::DotSet& lacks) {
-  return port.may_have_prerequisites(partition, lacks) && !canary("sync_passes_prerequisites");
-}
 }  // namespace
 
 void BacklogSyncs::begin(Instant now, const Stream& stream, const storage::DeltaStream& position,
@@ -33,7 +28,8 @@ void BacklogSyncs::begin(Instant now, const Stream& stream, const storage::Delta
   const uint64_t first = outbox.end() - position.behind(outbox), least = port_.backlog_sync_bytes();
   if (least == 0 || first == outbox.end() || outbox.bytes_between(first, outbox.end()) <= least) return;
   crdt::DotSet lacks = crdt::minus(own, position.acked());
-  if (lacks.size() < BacklogSurvey::kLeastGain || must_be_streamed(port_, stream.first, lacks)) return;
+  // A sync would bring an update's effects without its prerequisites.
+  if (lacks.size() < BacklogSurvey::kLeastGain || port_.may_have_prerequisites(stream.first, lacks)) return;
   BacklogSurvey survey(port_, stream.first, std::move(lacks), first, unsent ? unsent.mapped() : 0);
   syncs_.emplace(stream, Sync{std::move(survey), Phase::surveying, offers, completed(stream.second)});
   if (std::ranges::find(surveying_, stream) == surveying_.end()) surveying_.push_back(stream);
@@ -75,7 +71,7 @@ const crdt::DotSet* BacklogSyncs::take_offer(Instant now, const Stream& stream, 
   if (at == syncs_.end()) return nullptr;
   Sync& sync = at->second;
   if (sync.phase != Phase::offering || now - sync.offered < kOfferEvery + delay) return nullptr;
-  if (must_be_streamed(port_, stream.first, sync.survey.lacks())) {
+  if (port_.may_have_prerequisites(stream.first, sync.survey.lacks())) {
     syncs_.erase(at);
     return nullptr;
   }

@@ -141,10 +141,9 @@ void FeedCuts::close(Cut& cut) {
   const crdt::Hlc time = crdt::Hlc::from_wall(cut.query.cut.wall_ms());
   cut.closed_at = term_.now();
   cut.state = {latest_, time};
-  const bool advances_clock = !canary("cut_leaves_clock_behind");
-  if (advances_clock) follow_stamp(term_.node, term_.work, cut.query.cut);
+  follow_stamp(term_.node, term_.work, cut.query.cut);
   std::optional<ChangePage> last = read_pages(cut, cut.query);
-  const bool is_past = term_.next_stamp() > cut.query.cut || !advances_clock;
+  const bool is_past = term_.next_stamp() > cut.query.cut;
   if (!last || !last->complete || !is_past) return fail(cut);
   cut.query.cursor = std::move(last->cursor);
   for (const OpenPart& part : open_parts_())

@@ -33,6 +33,9 @@ void move_ahead(std::deque<KeyWaits::Waiter>& queue, const auto& is_selected) {
   for (size_t i = queue.size(); i > 1; --i)
     queue[i - 2].ticket = std::min(queue[i - 2].ticket, queue[i - 1].ticket);
 }
+
+// See routed_inquiry_about(). The waiting requests of the key may wait for the inquirer's transaction.
+bool is_urgent_inquiry(const Request& request) { return request.passes_holds && is_inquiry(request); }
 }  // namespace
 
 // The request needs a full default timeout after its wait, plus the time in which replicas may be merging. A
@@ -81,7 +84,7 @@ bool KeyWaits::may_join_guarded(const Waiter& waiter) const {
 
 bool KeyWaits::goes_first(const Waiter& waiter) const {
   return waiter.batch || waiter.is_partly_done() || locks_.passes_hold(waiter.request) ||
-         locks_.members.is_holder(waiter.request);
+         locks_.members.is_holder(waiter.request) || is_urgent_inquiry(waiter.request);
 }
 
 bool KeyWaits::stays_ahead_of_woken(const Waiter& waiter) const {
@@ -142,7 +145,7 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   if (arg::TriesLock::of(request) && !canary("tried_lock_waits")) tried_.insert(request.key);
   Queue& queue = waiting_[request.key];
   const auto place =
-      locks_.passes_hold(request) || locks_.members.is_holder(request)
+      locks_.passes_hold(request) || locks_.members.is_holder(request) || is_urgent_inquiry(request)
           ? std::ranges::find_if_not(queue, std::bind_front(&KeyWaits::goes_first, this))
       : is_woken_pop(request)
           ? std::ranges::find_if_not(queue, std::bind_front(&KeyWaits::stays_ahead_of_woken, this))
@@ -253,7 +256,7 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
   if (info_of(request.op).site == OpSite::value && !runs_on_draft(request.op) &&
       std::ranges::all_of(at->second, lets_pass))
     return false;
-  return !(locks_.passes_hold(request) || locks_.members.is_holder(request)) ||
+  return !(locks_.passes_hold(request) || locks_.members.is_holder(request) || is_urgent_inquiry(request)) ||
          goes_first(at->second.front());
 }
 
