@@ -55,6 +55,10 @@ TEST_CASE("two phases: a transaction stops between its steps, all groups commit 
   CHECK(run_two_phases(name, seed).value_or("") == "");
 }
 
+TEST_CASE("two phases: an inquiry passes the waiting request of a rival", "[sim]") {
+  CHECK(run_two_phases("two phases: rivals", 202).value_or("") == "");
+}
+
 TEST_CASE("serial order: a reader follows a writer of two lists, only a whole view is accepted", "[sim]") {
   using region::Outcome;
   const auto accepts = [](Outcome outcome, std::vector<Bytes> first, std::vector<Bytes> second) {
