@@ -38,6 +38,30 @@ TEST_CASE("streams: the link is cut and heals, both regions get what was lost an
   CHECK(regions.a.get("from b") == "4");
 }
 
+TEST_CASE(
+    "streams: an update waits for a prerequisite that was lost on its way, the sender repeats it (rule 117)",
+    "[wan]") {
+  TwoRegions regions;
+  regions.link.is_paced = GENERATE(true, false);
+  regions.a.set("first", "1");
+  REQUIRE(regions.run_until([&] { return regions.a.all_acknowledged(); }));
+  bool is_sent = false;
+  regions.link.delays = [&](wan::MessageType type) {
+    const bool has_updates = type == wan::MessageType::batch || type == wan::MessageType::parcel;
+    is_sent = is_sent || has_updates;
+    return has_updates;
+  };
+  regions.a.set("destination", "job");
+  REQUIRE(regions.run_until([&] { return is_sent; }));
+  regions.link.set_up(false);
+  regions.link.set_up(true);
+  regions.link.delays = nullptr;
+  regions.a.set_after_previous("source", "empty");
+  CHECK(regions.run_until([&] { return regions.a.all_acknowledged(); }));
+  CHECK(regions.b.get("destination") == "job");
+  CHECK(regions.b.get("source") == "empty");
+}
+
 TEST_CASE("streams: the outbox has lost what the other region lacks, that region pulls the partition",
           "[wan]") {
   TwoRegions regions;

@@ -46,9 +46,10 @@ std::vector<Link::Message> Link::take_arrived() {
 MemoryRegion::MemoryRegion(RegionId region, Link& link)
     : region_(region), link_(link), data_(raw(node_of(region))) {}
 
-void MemoryRegion::log(const crdt::Mutation& update) {
+void MemoryRegion::log(const crdt::Mutation& update, const crdt::Prerequisites& prerequisites) {
   REQUIRE(update.delta);
-  const Bytes delta = crdt::encode(*update.delta);
+  Bytes delta = crdt::encode(*update.delta);
+  REQUIRE(crdt::add_prerequisites(prerequisites, delta));
   const auto bytes = static_cast<uint32_t>(delta.size());
   outbox_.add({update.delta->dot(), log_end_, bytes});
   log_.emplace(log_end_, delta);

@@ -46,6 +46,10 @@ class MemoryRegion final : public wan::Port {
 
   // -- for tests
   void set(BytesView key, BytesView value) { log(data_.set(key, value)); }
+  // Makes an update whose prerequisite is the previous update.
+  void set_after_previous(BytesView key, BytesView value) {
+    log(data_.set(key, value), {{kPartition, outbox_.at(outbox_.end() - 1).dot}});
+  }
   void del(BytesView key) { log(data_.del(key)); }
   Bytes get(BytesView key) { return data_.get(key); }
   crdt::Hlc last_entered_stamp() const { return entered_; }
@@ -125,7 +129,7 @@ class MemoryRegion final : public wan::Port {
     return NodeNumber{static_cast<uint16_t>(raw(region) + 1)};
   }
   NodeNumber other() const { return nodes_[1 - raw(region_)]; }
-  void log(const crdt::Mutation& update);
+  void log(const crdt::Mutation& update, const crdt::Prerequisites& prerequisites = {});
   void note_entered(RegionId issuer);
 
   const RegionId region_;

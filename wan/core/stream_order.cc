@@ -172,7 +172,14 @@ void Streams::resume(const std::set<Key>& streams) {
     });
 }
 
-void Streams::on(const AskCommitted& m) { awaited_.handle_question(now_.monotonic, from_, m); }
+// Another region asks only after a long wait. Its waiting updates keep this stream from timing out, so a
+// prerequisite that was lost on its way would never be sent again.
+void Streams::on(const AskCommitted& m) {
+  awaited_.handle_question(now_.monotonic, from_, m);
+  const auto at = sending_.find({m.partition, port_.region_of(from_)});
+  if (at != sending_.end() && at->second.blocked + kInviteEvery * 2 > now_.monotonic)
+    at->second.stream.go_back();
+}
 
 // A region that has lost a prerequisite may also have lost the waiting update, and reused its reserved dot.
 // Only what that region sends again is therefore taken.
