@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/request/refusals.h"
 #include "region/resp/transactions/locked_groups.h"
 
 namespace atolldb::resp {
