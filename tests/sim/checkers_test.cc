@@ -150,6 +150,23 @@ TEST_CASE("G2: a calm region that answers passes, one that rejects or is late do
   CHECK(check_available(calm).judged == 0);
 }
 
+TEST_CASE("G2: a new region may refuse clients only until it has served one", "[sim]") {
+  for (const int served_ms : {19'000, 21'000}) {
+    Story story;
+    story.get(0, "k", std::nullopt, 20'000, 20'010);
+    story.get(0, "k", std::nullopt, served_ms, served_ms + 10);
+    story.history()[0].outcome = Outcome::rejected;
+    story.history()[0].code = Errc::unavailable;
+    story.history()[0].why = "region r0 is being added to the cluster";
+    Evidence evidence = story.evidence();
+    evidence.calm = {{0, Instant{0}, Instant{60'000'000'000}}};
+    if (served_ms < 20'000)
+      CHECK_THAT(check_available(evidence), Fails("does not answer"));
+    else
+      CHECK_THAT(check_available(evidence), Passes());
+  }
+}
+
 TEST_CASE("G2: a fault is felt later than it began, what comes soon after that is not judged", "[sim]") {
   Story story;
   story.get(0, "k", std::nullopt, 30'000, 30'010);

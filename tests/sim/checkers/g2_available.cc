@@ -56,6 +56,19 @@ std::vector<Instant> first_accepted(const Evidence& e) {
   return out;
 }
 
+// By region, when it first served a client.
+std::vector<Instant> first_served(const Evidence& e) {
+  std::vector<Instant> out(e.regions, Instant::never());
+  for (const Operation& o : e.history)
+    if (o.done()) out[o.region] = std::min(out[o.region], o.returned);
+  return out;
+}
+
+// A new region opens when the revision that opens it arrives, which a fault of other regions can delay.
+bool precedes_opening(const Operation& o, Instant first_served) {
+  return o.rejected() && o.why.contains("is being added") && o.invoked < first_served;
+}
+
 // What a client was told that no quorum has to do with.
 bool answered_for_good(const Operation& o) {
   // A node that is out holds no replica, so it rightly refuses a read of its own replica.
@@ -68,12 +81,13 @@ bool answered_for_good(const Operation& o) {
 
 Verdict check_available(const Evidence& e) {
   Verdict verdict{"G2"};
-  const std::vector<Instant> accepted = first_accepted(e);
+  const std::vector<Instant> accepted = first_accepted(e), served = first_served(e);
   for (const History* operations : {&e.history, &e.expiring})
     for (const Operation& o : *operations) {
       if (o.carries) continue;  // what a session has seen elsewhere may be waited for
       if (o.session && o.why.find("has lost all of its disks") != std::string::npos) continue;
       if (o.rejected() && needs_all_nodes(o) && o.invoked < accepted[o.region]) continue;
+      if (precedes_opening(o, served[o.region])) continue;
       for (const Calm& calm : e.calm) {
         if (!inside(calm, o)) continue;
         ++verdict.judged;
