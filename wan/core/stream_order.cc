@@ -1,6 +1,6 @@
 // Keeps one region's updates of a group in their order at the other regions (rule 48 of
 // docs/internals/replication.md), and an update behind its prerequisites in other partitions (rule 117).
-// Without slots, a Batch names no held updates, and only prerequisites order the updates.
+// Without slots, a Batch names held updates only while one of them may have prerequisites.
 
 #include <algorithm>
 #include <forward_list>
@@ -80,11 +80,15 @@ crdt::DotSet Streams::append_batch(PartitionId partition, const std::vector<uint
     dots.insert(entry.dot);
   }
   if (batch.deltas.empty()) return dots;
-  if (port_.placement().by_slots) {
+  // A later write of a move's source would remove the data just like the move itself.
+  const bool by_slots = port_.placement().by_slots;
+  if (by_slots ||
+      (port_.may_have_prerequisites(partition, port_.clock(partition)) && !canary("write_passes_move"))) {
     const crdt::DotSet all =
         canary("held_without_pending") ? port_.clock(partition) : port_.entered(partition);
     batch.held = crdt::minus(crdt::minus(of_region(all, port_.region()), crdt::floors_of(all)),
                              port_.confirmed(partition));
+    if (!by_slots && !port_.may_have_prerequisites(partition, batch.held)) batch.held.clear();
   }
   // Only the last delta can be large, and a growing buffer would copy it once more.
   if (const size_t last = batch.deltas.back().size(); last > kBatchBytes) out.reserve(last + 2 * kBatchBytes);

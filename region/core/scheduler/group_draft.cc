@@ -43,6 +43,14 @@ bool clears_any_list(const Request& write, crdt::Hlc stamp, crdt::Lead lead) {
   return write.op == Op::del;
 }
 
+// The options of XADD precede the id, which never begins with a letter. MAXLEN and MINID begin with an M.
+bool trims_stream(const Request& write) {
+  const auto begins_with = [&write](size_t index, BytesView letters) {
+    return index < write.args.size() && write.args[index].find_first_of(letters) == 0;
+  };
+  return write.op == Op::xadd && begins_with(begins_with(0, "Nn") ? 1 : 0, "Mm");
+}
+
 const std::vector<crdt::Part>* parts_of_key(const crdt::Delta& update, KeyView key) {
   if (update.key == key) return &update.parts;
   const auto section = std::ranges::lower_bound(update.more, key, KeyLess(), &crdt::Section::key);
@@ -190,8 +198,11 @@ void GroupDraft::note_write(const Request& write) {
   const bool clears = clears_any_list(write, latest_->draft->stamp(), stored_.lead());
   if (clears) latest_->deleted_by = arg::OfRenamedKey::of(write) ? 0 : program_;
   if (!latest_->draft->has_writes()) return;
-  const bool only_removes = clears || has_trait(write.op, op_table::kRemoves | op_table::kConsumes);
-  kinds_.removes |= only_removes || has_trait(write.op, op_table::kRemovesIfEmpty);
+  const crdt::Hlc now = latest_->draft->stamp();
+  const bool only_removes =
+      clears || has_trait(write.op, op_table::kRemoves | op_table::kConsumes) ||
+      (write.expiry.gives_deadline() && expiry_time_of(write.expiry, now, stored_.lead()) <= now.wall_ms());
+  kinds_.removes |= only_removes || has_trait(write.op, op_table::kRemovesIfEmpty) || trims_stream(write);
   kinds_.adds |= !only_removes && write.op != Op::expire;
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) = true;
 }
