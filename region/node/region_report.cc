@@ -1,5 +1,8 @@
 #include "region/node/region_report.h"
 
+#include <algorithm>
+
+#include "crdt/base/canary.h"
 #include "region/core/replica/transaction_record.h"
 
 namespace atolldb::node {
@@ -8,6 +11,11 @@ region::RegionReport region_report(const region::Node& node, const wan::Streams&
                                    const region::UserReplica& users) {
   const region::NodeState& state = node.state();
   const bool is_closed = state.step == topology::RegionStep::closed;
+  // The records of a given-up region are settled only after the levelling, which waits for busy partitions.
+  const bool awaits_records =
+      is_closed && (!std::ranges::contains(state.revision.regions, topology::RegionStep::levelling,
+                                           &topology::RegionState::step) ||
+                    canary("levelling_awaits_records"));
   region::RegionReport out;
   out.revision = state.revision.number;
   out.votes = !state.own.joining && state.own.standing == region::Standing::vote;
@@ -25,8 +33,8 @@ region::RegionReport region_report(const region::Node& node, const wan::Streams&
     }
     const bool busy = partition->staging.complete() || streams.holds_departed(id) ||
                       partition->conditional.has_inherited() ||
-                      (is_closed && (!partition->conditional.pending().empty() ||
-                                     !region::find_records(node.state(), *partition).empty()));
+                      (is_closed && !partition->conditional.pending().empty()) ||
+                      (awaits_records && !region::find_records(node.state(), *partition).empty());
     out.replicas.push_back({id,
                             leads,
                             busy,
