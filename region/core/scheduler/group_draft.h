@@ -120,6 +120,8 @@ class GroupDraft {
   size_t further_keys() const { return further_.size(); }
   uint64_t passed() const;
 
+  // Counts a claimed key as used, so that its requests see it at the draft's present time.
+  void pin_time_of(KeyView key) { find_or_add(key); }
   // Returns the first time at which a key expires that has been used so far, or with `of_fields` one of its
   // fields.
   uint64_t first_expiry(bool of_fields);

@@ -65,8 +65,10 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
 // The time of a draft stands still once it has its whole scope, so the draft may yet revive any key that
 // expires later. A lone draft without writes revives nothing, and sees no write that follows another read.
 void KeyBatch::delay_expiry(KeyWaits::Waiter& first) {
-  has_paused = true;
   KeyClaim& claim = waits_.claim_of(first);
+  // Two declared keys with the same TTL must both be alive or both be gone, however long the pause lasts.
+  if (!std::exchange(has_paused, true) && !claim.is_whole() && !canary("declared_key_expires_in_pause"))
+    for (const Key& key : claim.keys()) batch.draft().pin_time_of(key);
   if (!claim.is_whole() || first.removal)
     claim.expires_ms = batch.draft().first_expiry(!first.removal);
   else if ((!reads_key(first.request.op) || arg::HasCommitStep::of(first.request)) && stored().dated() &&
