@@ -32,6 +32,7 @@ bool has_ability(const node::Engine& engine, resp::Ability ability) {
     case Ability::two_phase_commit:
       return engine.allows(Feature::commits_across_groups);
     case Ability::wide_updates:
+    case Ability::forwarded_transactions:
       return engine.allows(Feature::wide_updates);
   }
   return false;

@@ -412,6 +412,7 @@ void EventLoop::carry_out(Now now) {
     parts_.resp.dismiss_subscribers("this node is less protected than its cluster");
   for (const pubsub::Message& message : output.messages) parts_.resp.deliver(message);
   for (auto& reply : output.replies) answer(std::move(reply), answered);
+  for (auto& forwarded : output.transactions) parts_.resp.commit_forwarded(std::move(forwarded));
   slow_.end_output();
   parts_.resp.flush(now.monotonic);
   parts_.engine.handle_unread_replies(parts_.resp.unread_bytes());
@@ -423,6 +424,10 @@ void EventLoop::carry_out(Now now) {
   if (parts_.keyed_clients != nullptr) parts_.keyed_clients->flush(now.monotonic);
   if (syncs) slow_.sync(parts_.store);  // The replies have left, so clients send more during the sync.
   deadline_ = output.next_deadline;
+  for (auto& [to, response] : parts_.resp.take_forwarded_replies()) {
+    parts_.engine.handle_port_reply(now, to, std::move(response));
+    ready_.output = true;  // The next iteration sends the reply without waiting.
+  }
   unneeded_ = output.unneeded;
   starts_again_ = output.starts_again;
   fatal_ = std::move(output.fatal);

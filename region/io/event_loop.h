@@ -86,8 +86,8 @@ class EventLoop {
   // Flags the sources that the last wait found readable, or that still have unhandled input.
   struct Ready {
     bool ring = false, transport = false, clients = false, resp = false, store = false, signals = false,
-         http = false;
-    bool any() const { return ring || transport || clients || resp || store || signals || http; }
+         http = false, output = false;
+    bool any() const { return ring || transport || clients || resp || store || signals || http || output; }
   };
 
   // Holds the requests from a client port. Those before `begun` have been passed to the engine.

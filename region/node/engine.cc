@@ -567,6 +567,11 @@ std::optional<region::DeferredRequest> Engine::take_deferred(Now now) {
 void Engine::note_overload(Now now, size_t refused) {
   impl_->node.work().counted.note_overload(now.monotonic, refused);
 }
+void Engine::handle_port_reply(Now now, const region::ReplyTo& to, region::Response&& response) {
+  impl_->node.set_now(now);
+  region::respond(impl_->node.state(), impl_->node.work(), to, std::move(response));
+}
+
 void Engine::handle_unread_replies(size_t bytes) { impl_->node.work().answers.set_unread(bytes); }
 
 void Engine::handle_tick(Now now) {
@@ -612,6 +617,7 @@ Output Engine::take_output() {
   if (!frames.empty() || impl_->detour_port.has_frames() || impl_->port.has_copies())
     out.frames = impl_->route(std::move(frames));
   out.replies = has_waits ? impl_->copy_waits.take_replies() : impl_->node.work().out.take_replies();
+  out.transactions = std::exchange(impl_->node.work().forwarded_transactions, {});
   if (impl_->node.take_revised())
     out.revision = std::make_shared<topology::Revision>(impl_->node.state().revision);
   if (out.revision && impl_->audit_port) impl_->audit_port->handle_revision();

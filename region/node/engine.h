@@ -56,6 +56,8 @@ struct Output {
   std::vector<PeerFrame> frames;
   std::vector<ClientReply> replies;
   std::vector<pubsub::Message> messages;  // for this node's subscribers, in order
+  // The Redis port has to answer each of these once, with Engine::handle_port_reply().
+  std::vector<region::ForwardedTransaction> transactions;
   // Holds the new topology, if any, which Host::keep_file has stored. If that topology removes this node, the
   // engine drains as after begin_drain().
   std::shared_ptr<const topology::Revision> revision;
@@ -145,6 +147,7 @@ class Engine {
   // Reports the bytes queued for a peer of this region. Large reads wait while this is high.
   void handle_unsent(NodeNumber peer, size_t bytes);
   void handle_request(Now now, const ClientId& client, region::Admitted&& admitted);
+  void handle_port_reply(Now now, const region::ReplyTo& to, region::Response&& response);
   // The client ports let a request wait in the engine's Intake while the region has no room for it (rule 77).
   bool must_defer(const region::Request& request, bool has_turn = false) const;
   void defer(Now now, region::DeferredRequest&& deferred);

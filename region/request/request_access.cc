@@ -425,6 +425,8 @@ std::string why_own(const Request& request) {
   // A client that made its own checked writes could name the reply records of other users.
   if (arg::HasChecks::of(request) && !request.by_user && !request.forwarded)
     return "only the HTTP port takes idempotency keys and entity tags";
+  if (request.op == Op::forwarded_transaction && !request.by_user && !request.forwarded)
+    return "only a node forwards transactions";
   if (!is_own(request.key)) return {};
   if (is_reply_record(request.key)) return "the records of idempotency keys belong to the cluster itself";
   if (!request.by_user && (reads_key(request.op) || is_agreement(request))) return {};

@@ -10,6 +10,12 @@
 //
 // Op::settle. key: the key of the transaction's requests to the group; value: a lock name, or the
 // transaction's id and an encoded Ending. See SettleAction.
+//
+// Op::forwarded_transaction (rule 119). key: a busy key that the transaction writes; value: the commands, in
+// the Redis protocol. It takes ForwardsResp3.
+// - Response::found: the commands have run. Otherwise they never will, and the sender commits them itself.
+// - Response::values: their replies.
+// - Response::number: a bit for each group, in the order of their names, that another node has used too.
 
 #include <optional>
 #include <vector>
@@ -44,6 +50,15 @@ struct MovingPart {
   void fields(auto& io) { io(record, kinds); }
 };
 
+// The receipt (rule 46) of a forwarded transaction. The first three fields are those of its request id.
+struct CarriedReceipt {
+  NodeNumber sender{};
+  uint64_t made_ms = 0, nonce = 0;
+  Bytes response;  // This is the encoded response to the forwarded transaction.
+  void fields(auto& io) { io(sender, made_ms, nonce, response); }
+};
+using ForwardsResp3 = arg::Flag<1, Op::forwarded_transaction>;
+
 struct CommitStep {
   CommitRole role = CommitRole::alone;
   uint32_t extra_lease_ms = 0;  // A transaction with thousands of locks renews each of them less often.
@@ -53,9 +68,15 @@ struct CommitStep {
   // Only a decision has these: the latest timestamp of any prepare and, for a move, one part for each peer.
   crdt::Hlc stamp = {};
   std::vector<MovingPart> parts = {};
+  bool shows_replies = false;  // The response fills LockState::replies.
+  // The request that commits forwarded transactions has the key to which they were sent, and their receipts.
+  Key busy_key = {};
+  std::vector<CarriedReceipt> receipts = {};
   void fields(auto& io) {
     io(role, extra_lease_ms, peers);
-    io.behind(is_stamped, is_stamped, stamp, parts);
+    const bool is_forwarded = shows_replies || !receipts.empty();
+    io.behind(is_stamped || is_forwarded, is_stamped, stamp, parts);
+    io.behind(is_forwarded, shows_replies, busy_key, receipts);
   }
 };
 
@@ -63,13 +84,16 @@ struct LockState {
   Bytes grant = Bytes(kGrantBytes, '\0');
   uint64_t update_bytes = 0;  // This estimate is 0 only if the draft has no writes.
   uint64_t reply_bytes = 0;
-  bool takes_stamps = false;  // The coordinator accepts CommitStep::is_stamped.
-  WriteKinds kinds = {};      // This stays empty in a cluster with one region.
+  bool takes_stamps = false;        // The coordinator accepts CommitStep::is_stamped.
+  WriteKinds kinds = {};            // This stays empty in a cluster with one region.
+  std::vector<Bytes> replies = {};  // These are the replies so far, unless they exceed kShownReplyBytesMax.
   void fields(auto& io) {
     io(grant, update_bytes, reply_bytes);
-    io.behind(takes_stamps, takes_stamps, kinds);
+    io.behind(takes_stamps || !replies.empty(), takes_stamps, kinds);
+    io.behind(!replies.empty(), replies);
   }
 };
+inline constexpr size_t kShownReplyBytesMax = 256U << 10;
 
 struct PreparedState {
   Dot record;  // See MovingPart::record.

@@ -189,6 +189,7 @@ class TransactionCommands {
   // Returns the steps that the commands have spent on their own computations since the previous call.
   virtual uint64_t take_steps() = 0;
   virtual std::vector<Bytes> take_replies() = 0;
+  virtual std::vector<Bytes> copy_replies() const { return {}; }
   // Ends an uncommitted transaction request, and returns the replies to the encoded requests in it.
   virtual std::vector<Bytes> end_part() = 0;
   // Returns whether the request from next() is a member of a pipeline's bundle, and of no client's

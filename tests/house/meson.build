@@ -1,7 +1,7 @@
 # Checks on the sources themselves, with Python's standard library and linters only. self_test.py shows that each of them
 # can fail.
 python3 = import('python').find_installation('python3')
-foreach name : ['built', 'includes', 'folders', 'text', 'format', 'scripts', 'python', 'canaries', 'crossed', 'command_names']
+foreach name : ['built', 'includes', 'folders', 'text', 'format', 'scripts', 'python', 'canaries', 'crossed', 'command_names', 'port']
   test('house ' + name, python3, args: [files(name + '_test.py'), meson.project_source_root()],
        suite: ['check', 'fast', 'house'], timeout: 200)
 endforeach

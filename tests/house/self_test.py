@@ -15,6 +15,7 @@ import folders_test
 import format_test
 import headers_test
 import includes_test
+import port_test
 import python_test
 import scripts_test
 import site_test
@@ -59,6 +60,16 @@ class CommandNames(HouseTest):
         for code in ('response.message.find("too many")', "error.message == region::kBusy"):
             self.accepted(command_names_test.check, {"region/request/request_codec.cc": code})
             self.refused(command_names_test.check, {"client/a.cc": code}, "the error's code")
+
+
+class Port(HouseTest):
+    def test_the_pipeline_names_no_transaction(self):
+        self.accepted(port_test.check, {"region/resp/connection/way.cc": "Execution execution;"})
+        self.refused(port_test.check, {"region/resp/connection/pipeline.h": "Execution execution;"}, "expected a way")
+
+    def test_a_handler_does_not_read_how_it_is_driven(self):
+        self.accepted(port_test.check, {"region/resp/commands/a.cc": "c.want_isolation();"})
+        self.refused(port_test.check, {"region/resp/commands/a.cc": "if (c.may_split) return;"}, "found may_split")
 
 
 class Built(HouseTest):

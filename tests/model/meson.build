@@ -64,7 +64,7 @@ test('model admission', python, args: [files('admission_model.py')], suite: spec
 test('model read-ahead', python, args: [files('read_ahead_model.py')], suite: specifications)
 test('model syncs between regions', python, args: [files('sync_model.py')], suite: specifications, timeout: 120)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
-foreach name : ['commit', 'moved_data', 'cut', 'group', 'order', 'scheduler', 'entry', 'delegation', 'wait', 'staged_sync', 'resumed_sync', 'feed', 'notification', 'users', 'events']
+foreach name : ['commit', 'forwarded', 'moved_data', 'cut', 'group', 'order', 'scheduler', 'entry', 'delegation', 'wait', 'staged_sync', 'resumed_sync', 'feed', 'notification', 'users', 'events']
   test('model ' + name, python, args: [files(name + '_model.py')], suite: specifications, timeout: 120)
 endforeach
 foreach name : ['group', 'order']

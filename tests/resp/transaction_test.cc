@@ -530,8 +530,30 @@ TEST_CASE("RESP transaction: a key of MGET fails, the values of deleted keys are
   at.send({"EXEC"});
   at.serve(2);
   at.answer(at.next(), {.found = true, .values = {"*1\r\n$1\r\nv\r\n", ":1\r\n"}, .number = 1});
+  at.answer(at.next(), Transactions::failed(Errc::full));
+  CHECK(at.output() == "*3\r\n*2\r\n$1\r\nv\r\n-FULL why\r\n:1\r\n-FULL why\r\n");
+}
+
+TEST_CASE("RESP transaction: a lock is lost beside older nodes, the other groups run without locks",
+          "[resp]") {
+  OlderGroups at;
+  at.queue({{"SET", "a", "1"}, {"SET", "b", "2"}, {"SET", "c", "3"}});
+  at.send({"EXEC"});
+  at.serve(3);
+  const region::Response written{.found = true, .values = {"+OK\r\n"}, .number = 1};
+  at.answer(at.next(), region::Response(written));
   at.answer(at.next(), Transactions::failed(Errc::busy));
-  CHECK(at.output() == "*3\r\n*2\r\n$1\r\nv\r\n-BUSY why\r\n:1\r\n-BUSY why\r\n");
+  const Connection::Asked unlock = at.next();
+  CHECK((unlock.request.key.bytes() == "c" && unlock.request.value.empty()));
+  at.answer(unlock, Transactions::done());
+  for (const char* key : {"b", "c"}) {
+    const Connection::Asked again = at.next();
+    CHECK(again.request.key.bytes() == key);
+    CHECK(again.request.value.contains("SET"));
+    CHECK_FALSE(region::has_flag(again.request, region::TransactionFlag::continues));
+    at.answer(again, region::Response(written));
+  }
+  CHECK(at.output() == "*3\r\n+OK\r\n+OK\r\n+OK\r\n");
 }
 
 TEST_CASE("RESP transaction: watches are checked within the update, or under locks", "[resp]") {

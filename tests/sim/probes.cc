@@ -86,6 +86,8 @@ std::string_view Probes::name(Probe probe) {
       return "fence left by a delete";
     case Probe::commit_across_groups:
       return "commit across groups";
+    case Probe::forwarded_commit:
+      return "forwarded commit";
     case Probe::moved_data_survived:
       return "moved data survived";
     case Probe::feed_cut:

@@ -50,6 +50,7 @@ enum class Probe : uint8_t {
   fence_left,            // an acknowledged delete left a fence
   key_evicted,           // a node reported evictions
   commit_across_groups,  // a transaction that wrote several groups was acknowledged
+  forwarded_commit,      // a node committed a transaction that had been forwarded to it
   moved_data_survived,   // the survivors of a lost region have been checked for its moved data
   feed_cut,              // a reader of the feed has had only whole transactions
   count_

@@ -4,6 +4,7 @@
 #include <sstream>
 
 #include "region/resp/connection/connection.h"
+#include "region/resp/transactions/forwarded_commits.h"
 #include "region/resp/transactions/shared_commits.h"
 
 namespace atolldb::sim {
@@ -30,12 +31,19 @@ RedisReply flatten_replies(const std::vector<Bytes>& output) {
 struct RedisClient::Port {
   explicit Port(World& of) : world(of), dice(of.options().seed) {}
 
+  const std::shared_ptr<resp::SharedCommits>& commits_of(uint32_t at, uint64_t generation) {
+    std::shared_ptr<resp::SharedCommits>& of_process = commits[{at, generation}];
+    if (!of_process) of_process = std::make_shared<resp::SharedCommits>();
+    return of_process;
+  }
+
   World& world;
   Prng dice;
   resp::Node node;
   uint32_t machine = 0;          // The port is acting for this machine.
   uint64_t last_id = 1'000'000;  // The name of a connection has seven bytes.
   bool shares_commits = false;
+  ForwardedRelay relay_of_forwarded;
   std::map<std::pair<uint32_t, uint64_t>, std::shared_ptr<resp::SharedCommits>> commits;  // by process
   std::map<uint64_t, std::weak_ptr<Call>> calls;                                          // by id
   std::map<const resp::SharedCommits*, Instant> timers;
@@ -48,10 +56,7 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
   void enter_port() {
     port->machine = machine;
     port->node.statistics->set_now(port->world.now());
-    if (!port->shares_commits) return;
-    std::shared_ptr<resp::SharedCommits>& commits = port->commits[{machine, generation}];
-    if (!commits) commits = std::make_shared<resp::SharedCommits>();
-    port->node.shared_commits = commits;
+    if (port->shares_commits) port->node.shared_commits = port->commits_of(machine, generation);
   }
 
   // Each gathering begins in a call of a connection, and the earliest gathering always has a timer.
@@ -85,7 +90,42 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
       else
         port->world.request(machine, std::move(one.request), std::move(done), std::to_string(id));
     }
-    if (connection.idle()) std::exchange(then, {})(flatten_replies(connection.take_output()));
+    if (!connection.idle()) return;
+    if (!forwarded_by) return std::exchange(then, {})(flatten_replies(connection.take_output()));
+    then = {};
+    Bytes output;
+    for (const Bytes& part : connection.take_output()) output += part;
+    when_serving([response = resp::decode_forwarded_reply(output)](Call& call) mutable {
+      call.port->world.answer_forwarded(call.machine, *call.forwarded_by, std::move(response));
+    });
+  }
+
+  // Acts in a later event, when the machine is not paused. Nothing happens if its process has ended.
+  void when_serving(std::function<void(Call&)> act, Duration delay = {}) {
+    port->world.at(port->world.now() + delay, [self = shared_from_this(), act = std::move(act)] {
+      const World& world = self->port->world;
+      if (world.generation(self->machine) != self->generation || !world.running(self->machine)) return;
+      world.serves(self->machine) ? act(*self) : self->when_serving(act, Duration::millis(10));
+    });
+  }
+
+  static void take_forwarded(const std::shared_ptr<Port>& port, uint32_t machine,
+                             region::ForwardedTransaction&& forwarded) {
+    RequestRelay relay;
+    if (port->relay_of_forwarded)
+      relay = [port, machine](region::Request&& request, OnResponse&& done, BytesView) {
+        port->relay_of_forwarded(machine, std::move(request), std::move(done));
+      };
+    const auto call = std::make_shared<Call>(
+        port, machine, [](const RedisReply&) {}, std::move(relay));
+    port->calls[call->id] = call;
+    call->forwarded_by = std::move(forwarded.to);
+    call->when_serving([request = std::move(forwarded.request)](Call& self) mutable {
+      self.enter_port();
+      self.connection.run_forwarded(std::move(request), self.asked);
+      self.forward();
+      self.tick_later();
+    });
   }
 
   void answer(uint32_t slot, uint32_t number, const region::Response* response) {
@@ -118,6 +158,7 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
   uint64_t generation = port->world.generation(machine);
   OnRedisReply then;
   RequestRelay relay;
+  std::optional<region::ReplyTo> forwarded_by;
   uint64_t id = ++port->last_id;
   resp::Connection connection{id, {.handle = id}, port->node, port->dice, {}};
   std::vector<resp::Asked> asked;
@@ -127,9 +168,8 @@ RedisClient::RedisClient(World& world) : port_(std::make_shared<Port>(world)) {
   port_->node.placement = world.topology().placement;
   port_->node.cluster_has = [&world, &machine = port_->machine](resp::Ability ability) {
     using resp::Ability;
-    if (ability != Ability::two_phase_commit && ability != Ability::wide_updates)
-      return ability != Ability::bundled_pops;
-    const bool is_wide = ability == Ability::wide_updates;
+    const bool is_wide = ability == Ability::wide_updates || ability == Ability::forwarded_transactions;
+    if (ability != Ability::two_phase_commit && !is_wide) return ability != Ability::bundled_pops;
     return world.running(machine) &&
            world.engine(machine).allows(is_wide ? region::Feature::wide_updates
                                                 : region::Feature::commits_across_groups);
@@ -143,7 +183,16 @@ RedisClient::RedisClient(World& world, const topology::Region& region) : RedisCl
   port_->node.w = region.w;
 }
 
-void RedisClient::share_commits() { port_->shares_commits = true; }
+void RedisClient::share_commits(ForwardedRelay relay) {
+  port_->shares_commits = true;
+  port_->relay_of_forwarded = std::move(relay);
+  port_->world.on_forwarded = std::bind_front(&Call::take_forwarded, port_);
+}
+
+void RedisClient::note_meeting(uint32_t machine, const Key& key) {
+  port_->commits_of(machine, port_->world.generation(machine))
+      ->meeting_groups.add(port_->node.placement.group_of(key), port_->world.now());
+}
 
 void RedisClient::send(uint32_t machine, const Bytes& lines, OnRedisReply then, RequestRelay relay) {
   const auto call = std::make_shared<Call>(port_, machine, std::move(then), std::move(relay));

@@ -29,7 +29,11 @@ class RedisClient {
   RedisClient(World& world, const topology::Region& region);
 
   // From now on, the calls to one node share their commits across groups, as a daemon's connections do.
-  void share_commits();
+  // A world has at most one such client. `relay` carries the requests of forwarded transactions.
+  using ForwardedRelay = std::function<void(uint32_t machine, region::Request&&, OnResponse&&)>;
+  void share_commits(ForwardedRelay relay = {});
+  // Makes the machine forward its transactions on the key's group for a while, as after a conflict there.
+  void note_meeting(uint32_t machine, const Key& key);
   // Sends inline commands, and reports their replies as one. No value may begin like a line of the protocol.
   void send(uint32_t machine, const Bytes& lines, OnRedisReply then, RequestRelay relay = {});
 

@@ -422,6 +422,12 @@ void World::deliver(uint32_t i, Request&& request) {
   flush(i, event);
 }
 
+void World::answer_forwarded(uint32_t i, const region::ReplyTo& to, region::Response&& response) {
+  if (response.found) probes_.hit(Probe::forwarded_commit);
+  call(i, [&](node::Engine& engine) { engine.handle_port_reply(now_for(i), to, std::move(response)); });
+  flush(i, "a reply of the port");
+}
+
 void World::tick(uint32_t i) {
   Process& process = *machines_[i].process;
   process.tick_at = Instant::never();
@@ -514,6 +520,10 @@ void World::flush(uint32_t i, std::string_view event, size_t bytes) {
     network_.send(now_, i, receiver(i, machine_of_.at(raw(frame.to))), std::move(frame.bytes), frame.is_copy);
   for (const pubsub::Message& message : out.messages)
     if (on_message) on_message(i, message);
+  for (region::ForwardedTransaction& forwarded : out.transactions) {
+    ensure(on_forwarded != nullptr, "only a client that shares commits forwards transactions");
+    on_forwarded(i, std::move(forwarded));
+  }
   if (on_woken && machine.tracker->has_woken()) on_woken(i);
   for (const NodeNumber peer : out.renewals)
     at(now_, [this, i, to = receiver(i, machine_of_.at(raw(peer)))] { network_.renew(now_, i, to); });

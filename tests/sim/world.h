@@ -252,6 +252,9 @@ class World {
     return machines_[machine].tracker;
   }
   std::function<void(uint32_t machine)> on_woken;
+  // The Redis port of a machine takes the transactions that are forwarded to it, and answers each once.
+  std::function<void(uint32_t machine, region::ForwardedTransaction&&)> on_forwarded;
+  void answer_forwarded(uint32_t machine, const region::ReplyTo& to, region::Response&& response);
   // Counts the rows of all its partitions.
   size_t rows_stored(uint32_t machine);
   uint64_t rows_passed(uint32_t machine) const;  // by all walks of the running process

@@ -42,6 +42,11 @@ struct Coordinator::Handlers {
     self.scheduler_.records().settle(request, to, deadline, std::cref(admit));
     self.scheduler_.run_released();
   }
+  // Without a request id, the sender could not learn the outcome if this node failed.
+  void pass_to_port() const {
+    if (!is_guarded(request)) return self.term_.replies.send(to, Response{});
+    self.term_.work.forwarded_transactions.push_back({to, request});
+  }
   void track() const { answer_poll(self.term_, self.reads_, request, to, deadline); }
   void read_frontier() const;
 

@@ -59,6 +59,7 @@ class Batch final : KeyDraft::Meter {
   const GroupDraft& draft() const { return draft_; }
   // Returns the size of the replies of the running transaction, or else of the latest transaction.
   size_t reply_bytes() const { return commands_ ? commands_->reply_bytes() : 0; }
+  std::vector<Bytes> copy_replies() const { return commands_->copy_replies(); }
   // Estimates the memory of the draft and of the running command. Replies and scripts have their own bounds.
   size_t memory_bytes() const;
   // Returns the script in which the request has paused, or nullptr.

@@ -99,6 +99,7 @@ Status CommitRecords::add_record_to(std::optional<crdt::Delta>& update, KeyWaits
   if (!update) {
     std::vector<KeyView> keys{home};
     if (claim.outsider()) keys.emplace_back(*claim.outsider());
+    if (!step.receipts.empty()) keys.emplace_back(step.busy_key);
     update = join_with_empty_sections({}, std::move(keys), dot);
     update->contexts = {term_.partition.data().clock()};
   }

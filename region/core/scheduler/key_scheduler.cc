@@ -296,6 +296,9 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
   if (first.claim && first.claim->outsider() && step.role != CommitRole::prepare &&
       !canary("read_group_has_no_section"))
     guarded.insert(guarded.end(), {key, *first.claim->outsider()});
+  finished.front().carried = take_carried(step);
+  if (!step.receipts.empty() && (batch.draft().further_keys() > 0 || step.busy_key != key))
+    guarded.emplace_back(step.busy_key);
   const uint64_t passed = batch.draft().passed();
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot(), std::move(guarded));
   term_.partition.data().note_passed(passed);
@@ -480,8 +483,8 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     update = join_with_empty_sections({}, std::move(keys), term_.next_dot());
     update->contexts = {term_.partition.data().clock()};
   }
-  const auto is_late = [this](const Finished& one) { return may_be_cancelled(term_, one.waiter.request); };
-  if (update && std::ranges::any_of(all, is_late)) return refuse_all({Errc::busy, kIdMayBeCancelled});
+  if (update && std::ranges::any_of(all, [this](const Finished& one) { return is_late(one); }))
+    return refuse_all({Errc::busy, kIdMayBeCancelled});
   Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
   if (!encoded) return refuse_all(encoded.error());
   if (!prerequisites.empty() && !crdt::add_prerequisites(prerequisites, *encoded))
@@ -504,10 +507,14 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
   std::vector<PendingAnswer> answers;
   Bytes receipts;
   answers.reserve(update ? all.size() : 0);
-  for (auto& [waiter, response, wrote, is_vain_pop] : all) {
+  for (auto& [waiter, response, wrote, is_vain_pop, carried] : all) {
     const Request& request = waiter.request;
     if (!wrote) reads_.mark_if_behind(request, response);
     if (update && is_guarded(request)) Receipts::append(receipts, request, response, encoded->size());
+    for (const Request& forwarded : carried)
+      if (const auto reply = decode_responses(forwarded.value);
+          reply && reply->size() == 1 && !canary("forward_has_no_receipt"))
+        Receipts::append(receipts, forwarded, reply->front(), encoded->size());
     if (is_transaction(request.op) && !arg::HasChecks::of(request))
       term_.work.kept_replies.keep_rest(request, response, term_.work.prng, term_.now());
     if (const auto original =

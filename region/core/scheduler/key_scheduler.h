@@ -62,7 +62,8 @@ class KeyScheduler {
     KeyWaits::Waiter waiter;
     Response response;
     bool wrote = false;
-    bool is_vain_pop = false;  // A woken client has found its key empty.
+    bool is_vain_pop = false;           // A woken client has found its key empty.
+    std::vector<Request> carried = {};  // The `value` of each is the encoded response for its receipt.
   };
 
   void run_due();
@@ -96,6 +97,8 @@ class KeyScheduler {
   void grant_lock(Finished& part, const KeyBatch& open);
   void submit_with_record(Finished& last, CommitStep&& step, std::optional<crdt::Delta>&& update,
                           GrantList& grants);
+  std::vector<Request> take_carried(CommitStep& step) const;
+  bool is_late(const Finished& one) const;
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
   void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants = nullptr,
               const crdt::Prerequisites& prerequisites = {});

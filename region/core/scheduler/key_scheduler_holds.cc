@@ -107,10 +107,11 @@ void KeyScheduler::grant_lock(Finished& part, const KeyBatch& open) {
   if (name.size() < kLockNameBytes)
     append_big_endian(name, (canary("grants_are_equal") ? 0 : term_.work.prng.next()) | 1);
   const bool has_writes = open.batch.draft().has_writes();
-  const LockState state{name.substr(kTransactionIdBytes), has_writes ? 1 + open.batch.memory_bytes() : 0,
-                        open.batch.reply_bytes(),
-                        term_.node.compatibility.allows(Feature::transaction_stamps),
-                        term_.node.has_other_regions() ? open.batch.draft().write_kinds() : WriteKinds()};
+  LockState state{name.substr(kTransactionIdBytes), has_writes ? 1 + open.batch.memory_bytes() : 0,
+                  open.batch.reply_bytes(), term_.node.compatibility.allows(Feature::transaction_stamps),
+                  term_.node.has_other_regions() ? open.batch.draft().write_kinds() : WriteKinds()};
+  if (commit_step_of(request).shows_replies && state.reply_bytes <= kShownReplyBytesMax)
+    state.replies = open.batch.copy_replies();
   part.response.values.push_back(encode_versioned(kCommitVersion, state));
   waits_.locks().grant_hold(request, std::move(name), has_writes);
 }
@@ -136,6 +137,28 @@ void KeyScheduler::submit_with_record(Finished& last, CommitStep&& step, std::op
   finish({&last, 1}, std::move(update), step.role == CommitRole::decide ? &grants : nullptr,
          records_.prerequisites_of_decision(step));
   if (dot && term_.next_dot() > *dot) records_.note_logged(last.waiter, std::move(step), *dot, grants);
+}
+
+// Returns the forwarded transactions that the step commits, as far as their receipts need them (rule 119).
+std::vector<Request> KeyScheduler::take_carried(CommitStep& step) const {
+  std::vector<Request> carried;
+  for (CarriedReceipt& receipt : step.receipts)
+    carried.push_back(
+        {.op = Op::forwarded_transaction,
+         .key = step.busy_key,
+         .value = std::move(receipt.response),
+         .id = make_receipt_id(term_.node.region, receipt.sender, receipt.made_ms, receipt.nonce)});
+  return carried;
+}
+
+// Returns whether the sender of the request, or of a transaction that it carries, may have repeated its
+// write. The receipts of an unguarded update could enter after an inquiry has missed them.
+bool KeyScheduler::is_late(const Finished& one) const {
+  const auto is_cancelled = [this](const Request& request) { return may_be_cancelled(term_, request); };
+  if (is_cancelled(one.waiter.request)) return true;
+  return !one.carried.empty() &&
+         (!is_guarded(one.waiter.request) ||
+          (std::ranges::any_of(one.carried, is_cancelled) && !canary("cancelled_forward_commits")));
 }
 
 // Checks the draft's update as a commit would, and drops it. Only version 0.6 asks for that.

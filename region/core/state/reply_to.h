@@ -65,4 +65,10 @@ struct ReplyTo {
   LoadTicket load = {};
 };
 
+// A coordinator passes each Op::forwarded_transaction to the Redis port of its node (rule 119).
+struct ForwardedTransaction {
+  ReplyTo to;
+  Request request;
+};
+
 }  // namespace atolldb::region

@@ -119,6 +119,7 @@ struct Work {
   GrantObserver* grant_observer = nullptr;  // This is set only in a cluster of several regions.
   KeptReplies kept_replies;
   std::vector<std::shared_ptr<const Settlement>> settlements;  // The Settler takes these after each event.
+  std::vector<ForwardedTransaction> forwarded_transactions;    // The engine's next output takes these.
   LargeUpdates large_updates;                                  // the large updates that this node holds
   HugeUpdate huge_update;
   RecentDeltas recent_deltas;

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "region/core/state/reply_to.h"
 #include "region/io/security/certificate.h"
 #include "region/io/security/tls_stream.h"
 #include "region/resp/connection/connection.h"
@@ -37,6 +38,7 @@ struct RespPeer {
     void append(const std::vector<Bytes>& output);
 
     Bytes route;
+    std::optional<ReplyTo> forwarded_by;  // This replaces `route` for a forwarded transaction.
     Response response;
     size_t reply_bytes = 0;
     bool is_in_session = false, writes = false;

@@ -1,5 +1,6 @@
 // Runs the Redis commands that arrive at the HTTP port and at the port for C++ clients (Op::command). Each
-// command gets a connection without a socket, so it behaves exactly as it does at the Redis port.
+// command gets a connection without a socket, so it behaves exactly as it does at the Redis port. So does
+// each transaction that another node forwards.
 
 #include <algorithm>
 #include <utility>
@@ -8,6 +9,7 @@
 #include "region/io/ports/resp_server.h"
 #include "region/request/request_codec.h"
 #include "region/request/write_checks.h"
+#include "region/resp/transactions/forwarded_commits.h"
 
 namespace atolldb::region {
 namespace {
@@ -102,6 +104,22 @@ Status RespServer::relay(const ClientServer::Accepted& accepted, Instant now) {
   return ok();
 }
 
+// An empty response makes the sender commit the transaction itself.
+void RespServer::commit_forwarded(ForwardedTransaction&& forwarded) {
+  if (draining_ || peers_.closed_count() > limits_.connections_max / 2) {
+    forwarded_replies_.emplace_back(std::move(forwarded.to), Response());
+    return;
+  }
+  Peer& peer = peers_.add(-1, [&](const Name& name) {
+    return resp::Connection(0, {.handle = name.packed()}, node_, random_, limits_.connection);
+  });
+  peer.has_ended = peer.is_deaf = true;
+  peer.relayed = std::make_unique<Peer::Relayed>();
+  peer.relayed->forwarded_by = std::move(forwarded.to);
+  peer.connection.run_forwarded(std::move(forwarded.request), peer.asked);
+  took(peer);
+}
+
 void RespPeer::Relayed::note(const Response& part) {
   response.stale |= part.stale;
   if (part.behind) response.behind = part.behind;
@@ -118,6 +136,11 @@ void RespPeer::Relayed::append(const std::vector<Bytes>& output) {
 void RespServer::end_relay(Peer& peer) {
   Peer::Relayed& relayed = *peer.relayed;
   Response& response = relayed.response;
+  if (relayed.forwarded_by) {
+    forwarded_replies_.emplace_back(*std::move(relayed.forwarded_by),
+                                    resp::decode_forwarded_reply(response.value));
+    return;
+  }
   response.number = peer.connection.session().check_result;
   if (relayed.reply_bytes > kRelayedReplyBytesMax) {
     response.value = Bytes();

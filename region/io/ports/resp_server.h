@@ -91,6 +91,11 @@ class RespServer {
   // Begins an Op::command of another port. Unless this fails, a later flush() produces exactly one reply.
   Status relay(const ClientServer::Accepted& accepted, Instant now);
   std::vector<node::ClientReply> take_relayed_replies() { return std::exchange(relayed_replies_, {}); }
+  // Begins a transaction that another node has forwarded. A later flush() produces exactly one reply.
+  void commit_forwarded(ForwardedTransaction&& forwarded);
+  std::vector<std::pair<ReplyTo, Response>> take_forwarded_replies() {
+    return std::exchange(forwarded_replies_, {});
+  }
   // Gives the message to its subscribers, and disconnects subscribers that have too many unread messages.
   void deliver(const pubsub::Message& message) { deliver(message, *node_.subscriptions); }
   // Sends the waiting output, and begins the next round of requests.
@@ -217,6 +222,7 @@ class RespServer {
   RespInputBudget input_;
   Peer::Slowed slowed_;
   std::vector<node::ClientReply> relayed_replies_;
+  std::vector<std::pair<ReplyTo, Response>> forwarded_replies_;
   std::vector<uint32_t> to_write_, writing_;  // connection ids: queued for write(), and being written by it
   size_t output_bytes_ = 0;                   // the sum of `output_bytes` over all connections
   size_t pushed_bytes_ = 0;                   // bytes published since the last bound_unread_messages()

@@ -190,7 +190,8 @@ class SourcePages {
     if (is_first && page.next.empty()) return Verdict::counts;
     // The command restarts before it opens a snapshot, which it would otherwise leave behind.
     if (!c_.is_in_group && next_.value.empty()) {
-      c_.writes_portions |= crdt::length_in(page.piece.items.front()) > kExtentsAtOnce * crdt::kExtentBytes;
+      if (crdt::length_in(page.piece.items.front()) > kExtentsAtOnce * crdt::kExtentBytes)
+        c_.want_isolation();
       ask_for_snapshot();
       return Verdict::is_read_again;
     }
@@ -217,7 +218,6 @@ Task<> bitop(Conversation& c, const Node& node) {
   if (name != "and" && name != "or" && name != "xor" && name != "not") co_return c.reply.error(kSyntax);
   if (name == "not" && c.words.size() != 4)
     co_return c.reply.error("ERR BITOP NOT must be called with a single source key.");
-  const bool has_draft = c.is_in_group || c.is_buffered;
   bool reads_pages = node.cluster_has(Ability::format_15);
   CombinedBitmap result;
   bool has_extents = false;
@@ -255,12 +255,10 @@ Task<> bitop(Conversation& c, const Node& node) {
   }
 
   // The result is stored in extents if any source is.
-  c.writes_portions = has_extents && result.extents() > kExtentsAtOnce;
-  if (Request restart = request_of(Op::type, c.words[3]); c.writes_portions && !has_draft) {
-    co_await c.ask(std::move(restart));
-    c.writes_portions = false;
-  }
-  const size_t portion = c.writes_portions ? crdt::kPieceItemsMax : SIZE_MAX;
+  const bool is_large = has_extents && result.extents() > kExtentsAtOnce;
+  c.want_isolation(is_large);
+  if (is_large) co_await c.isolate();
+  const size_t portion = is_large && c.has_draft() ? crdt::kPieceItemsMax : SIZE_MAX;
   Request store = request_of(has_extents           ? Op::store_extents
                              : result.length() > 0 ? Op::set
                                                    : Op::del,

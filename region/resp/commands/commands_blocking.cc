@@ -12,7 +12,7 @@
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/one_group.h"
-#include "region/resp/transactions/execution.h"
+#include "region/resp/transactions/lone_command.h"
 
 namespace atolldb::resp {
 namespace {
@@ -258,11 +258,11 @@ Task<> move_across_groups_or_wait(Conversation& c, const Node& node, int64_t tim
   std::optional<BlockedCommand> blocked;
   for (bool has_items = length.number > 0;; has_items = true) {
     if (has_items) {
+      co_await c.pause(Conversation::Pause::turn);
       if (gives_up(c)) co_return;
       Output reply;
-      c.awaits_turn = true;
       const auto woken_for = blocked ? std::optional(KeyView(c.words[1], c.database)) : std::nullopt;
-      co_await Execution::run_within(c, node, woken_for, reply);
+      co_await try_blocked_move(c, node, woken_for, reply);
       if (!is_null_reply(reply.front())) co_return c.output.append(std::move(reply));
     }
     if (!blocked) blocked.emplace(c, node, region::Wait::For::list, std::vector{c.words[1]}, timeout_ms);
@@ -279,7 +279,7 @@ Task<> move_or_wait(Conversation& c, const Node& node, PopCommand&& command) {
     return move_across_groups_or_wait(c, node, command.timeout_ms);
   if (command.fault != nullptr || may_wait || !moves_to_other_list(c, command))
     return pop_or_wait(c, node, std::move(command));
-  if (!c.is_in_group && !c.is_buffered) return run_at_coordinator(c, node);
+  if (!c.has_draft()) return run_at_coordinator(c, node);
   return move_between_lists(c, region::arg::FromRight::of(command.pop),
                             region::arg::ToRight::of(command.pop));
 }

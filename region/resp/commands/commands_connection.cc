@@ -61,6 +61,13 @@ constexpr const char* kNoPassword =
 
 constexpr const char* kWrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
 
+// The error comes late, which slows down guessing.
+Task<> refuse_password(Conversation& c, const Node& node) {
+  co_await c.await_tick(node.statistics->now() + Duration::seconds(1));
+  node.statistics->leave();
+  c.reply.error(kWrongPassword);
+}
+
 constexpr const char* kAwaitsUsers =
     "this node cannot check passwords until another node has confirmed the cluster's users; retry, or use "
     "another node";
@@ -85,8 +92,10 @@ bool sign_in(Call& call, BytesView user, BytesView password) {
     call.reply.error(Failure(ErrorCode::unavailable, kAwaitsUsers));
     return false;
   }
-  call.refused = !who;
-  if (!who) return false;
+  if (!who) {
+    call.task = refuse_password;
+    return false;
+  }
   if (const auto refusal = take_seat(*call.node.access, *who, call.session)) {
     call.reply.error(*refusal);
     return false;

@@ -207,7 +207,7 @@ Task<> run_search(Conversation& c, Result<Search> parsed) {
   ResultStore store(c, Op::zreplace, *search.destination, *search.destination == search.key, hits.size());
   while (store.goes_on()) {
     hits.fill(store);
-    store.answer(co_await c.ask(store.take_request()));
+    co_await store.write();
   }
 }
 

@@ -36,7 +36,7 @@ bool merge_sketches(Conversation& c, const std::vector<Response>& sources, crdt:
 Task<> unite_sketches(Conversation& c, bool stores) {
   crdt::Sketch all;
   c.steps += crdt::Sketch::kRegisters;
-  c.asks_again = c.words.size() > 1 + kSketchesAtOnce;
+  c.delay_pipeline(c.words.size() > 1 + kSketchesAtOnce);
   for (size_t at = stores ? 2 : 1; at < c.words.size();) {
     std::vector<Request> reads;
     while (at < c.words.size() && reads.size() < kSketchesAtOnce)

@@ -48,9 +48,9 @@ void type(Call& call) {
 }
 
 // Cluster clients add up the replies of all nodes, so each node lists only its share of the keys. Within a
-// transaction, which cannot restart, a command covers the whole region.
+// transaction, a command covers the whole region.
 bool lists_share(const Conversation& c, const Node& node) {
-  return is_at_cluster_port(c) && c.may_restart && !node.slot_map->is_down;
+  return is_at_cluster_port(c) && c.runs_by_itself() && !node.slot_map->is_down;
 }
 
 WalkedPartitions own_share(const Node& node) {

@@ -42,7 +42,7 @@ Task<> lrange(Conversation& c, const Node&) {
   request.args = {c.words[2], c.words[3]};
   if (c.is_in_group)
     region::arg::PageSize::set(request, kElementsAtOnce);
-  else if (c.may_restart)
+  else if (c.runs_by_itself())
     region::arg::PageSize::set(request, -static_cast<int64_t>(region::kElementsMax));
   Response all = co_await c.ask_pages(std::move(request));
   if (!c.failed(all)) c.reply.strings(all.values);

@@ -40,7 +40,7 @@ Request script_request(const Conversation& c, const Node& node, const ScriptCall
 // Forwards a script's reply. The statistics count a script's error like any other error.
 void pass_on_reply(Conversation& c, Response&& ran) {
   if (c.failed(ran)) return;
-  c.is_scripts_reply = true;
+  c.has_run = true;
   if (ran.value.starts_with('-') && ran.value.ends_with("\r\n"))
     c.reply.error(decode_error(BytesView(ran.value).substr(1, ran.value.size() - 3)));
   else
@@ -54,7 +54,6 @@ std::vector<Request> publications_of(Conversation& c, Response& ran) {
   if (!c.publishes) return requests;
   for (pubsub::Message& message : pubsub::take_messages(ran.value))
     requests.push_back(publish_request(std::move(message), c.session));
-  c.awaits_turn = !requests.empty();
   return requests;
 }
 
@@ -77,7 +76,7 @@ Task<> eval(Conversation& c, const Node& node) {
     // Two sources can have the same SHA-1, and EVAL has to run its own.
     if (is_new || *text != c.words[1]) text = std::make_shared<const Bytes>(c.words[1]);
   } else if (text == nullptr) {
-    c.asks_again = true;
+    c.delay_pipeline();
     Request lookup = lookup_of(node, std::span(&digest, 1));
     co_await c.ask(std::move(lookup));
     text = node.scripts->find(digest);
@@ -94,18 +93,22 @@ Task<> eval(Conversation& c, const Node& node) {
   if (known == FirstKey::elsewhere) key.reset();
   // Later commands also wait for a script's first call. Some programs send a new source with every EVAL, so
   // EVAL delays them only if its source concatenates strings.
-  c.asks_again |=
-      (may_move && !key) || (known == FirstKey::unknown && (by_digest || text->find("..") != Bytes::npos));
+  c.delay_pipeline((may_move && !key) || (known == FirstKey::unknown && (by_digest || text->contains(".."))));
   Request call = script_request(c, node, script, text, key, read_only);
   Response ran = co_await c.ask(std::move(call));
   if (learns && (known == FirstKey::unknown || !ran.values.empty()))
     node.scripts->note_first_key(digest, ran.values.empty() ? FirstKey::as_declared : FirstKey::elsewhere);
   const uint8_t database = key ? c.database : static_cast<uint8_t>(ran.number);
   for (int moves = 0; may_move && !ran.values.empty() && moves < kScriptMovesMax; ++moves) {
+    if (Response turn = co_await c.pause(Conversation::Pause::new_start);
+        turn.outcome != region::Outcome::done) {
+      ran = std::move(turn);
+      break;
+    }
     Request moved = script_request(c, node, script, text, ran.values.front(), read_only);
     moved.key.move_to(database);
     region::arg::FirstDatabasePlusOne::set(moved, static_cast<uint8_t>(c.database + 1));
-    c.names_databases = c.awaits_turn = c.starts_again = true;
+    c.names_databases = true;
     c.disregard_answers();
     // The request carries the user's rights. Its key only routes it, so the user need not be able to write
     // it.
@@ -114,8 +117,10 @@ Task<> eval(Conversation& c, const Node& node) {
     c.who = who;
   }
   if (is_new && ran.outcome == region::Outcome::done && !ran.found) node.scripts->forget(digest);
-  if (std::vector<Request> requests = publications_of(c, ran); !requests.empty())
+  if (std::vector<Request> requests = publications_of(c, ran); !requests.empty()) {
+    co_await c.pause(Conversation::Pause::turn);
     co_await c.ask_all(std::move(requests));
+  }
   if (c.session != nullptr && ran.value.starts_with('-'))
     note_script_error(node, *c.session, lower(c.words[0]), ran.value);
   pass_on_reply(c, std::move(ran));

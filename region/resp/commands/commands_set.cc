@@ -60,7 +60,7 @@ Task<> combine(Conversation& c, Combination::Query query, bool store) {
     const bool is_source = combination.has_source(c.words[1]);
     for (ResultStore out(c, Op::sreplace, c.words[1], is_source, result.size()); out.goes_on();) {
       while (out.wants_member()) out.add(std::move(result.extract(result.begin()).key()));
-      out.answer(co_await c.ask(out.take_request()));
+      co_await out.write();
     }
     co_return;
   }
@@ -148,7 +148,7 @@ Task<> srandmember(Conversation& c, const Node&) {
   }
   const int64_t wanted = std::abs(*count);
   const int64_t among = *count < 0 ? std::max(wanted, kDrawnAmong) : wanted;
-  c.asks_again = *count < 0;
+  c.delay_pipeline(*count < 0);
   Response found = co_await c.ask(random_members(Op::sample, c.words[1], among, c.random));
   // A smaller sample suffices, since members may repeat.
   for (int64_t few = kFewLarge; few > 0 && *count < 0 && found.code == Errc::too_large; few /= 5)
@@ -157,7 +157,7 @@ Task<> srandmember(Conversation& c, const Node&) {
   if (*count >= 0 || found.values.empty()) co_return c.reply.strings(found.values);
   size_t size = found.values.size(), bytes = 0;
   if (std::ssize(found.values) == among) {
-    c.may_restart = false;  // The size decides only how often members repeat, so it needs no transaction.
+    c.forgo_isolation();  // The size decides only how often members repeat, so it needs no transaction.
     const Response all = co_await c.ask(request_of(Op::scard, c.words[1]));
     if (c.failed(all)) co_return;
     size = std::max(size, static_cast<size_t>(all.number));
@@ -200,7 +200,7 @@ Task<> smove(Conversation& c, const Node&) {
   if (c.failed(added)) co_return;
   Response removed = co_await c.ask(request_on_moved_member(c, Op::srem, c.words[1]));
   if (removed.outcome == region::Outcome::done) co_return c.reply.integer(1);
-  if (!c.is_in_group && !c.is_buffered) {
+  if (!c.has_draft()) {
     removed.outcome = region::Outcome::unknown;
     removed.message = "the member was added to the other set, and then: " + removed.message;
   }

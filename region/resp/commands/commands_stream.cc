@@ -36,7 +36,7 @@ template <Op kOp>
 Task<> read_stream_pages(Conversation& c, const Node&) {
   Request request = stream_request(kOp, c.words, 1, c.reply);
   request.args.emplace(request.args.begin());
-  c.asks_again = kOp == Op::xpending ? c.words.size() > 3 : c.words.size() != 6 || c.words[5] != "1";
+  c.delay_pipeline(kOp == Op::xpending ? c.words.size() > 3 : c.words.size() != 6 || c.words[5] != "1");
   Response all = co_await c.ask_pages(std::move(request));
   if (c.failed(all)) co_return;
   all.found ? render_elements(c.reply, std::move(all), 0) : c.reply.null_array();
@@ -54,7 +54,7 @@ Task<> change_stream(Conversation& c, Op op, size_t key_at, Render render) {
 }
 
 Task<> xtrim(Conversation& c, const Node&) {
-  c.asks_again = c.words[3] != "~";
+  c.delay_pipeline(c.words[3] != "~");
   return change_stream(c, Op::xtrim, 1, render_number);
 }
 
@@ -241,7 +241,7 @@ class StreamRead {
 Task<> read_or_wait(Conversation& c, const Node& node, bool of_group) {
   StreamRead read(c, of_group);
   if (const char* fault = read.parse()) co_return c.reply.error(fault);
-  c.may_restart = c.may_restart && !read.may_wait();
+  if (read.may_wait()) c.forgo_isolation();
   const bool may_find_entries = !read.only_waits();
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   const bool reads_all_at_once = c.blocking.connection != 0 &&

@@ -207,7 +207,7 @@ Task<> msetnx(Conversation& c, const Node&) {
   const std::vector<Response> done = co_await c.ask_all(std::move(once));
   if (c.any_write_failed(done)) co_return;
   const auto set = static_cast<size_t>(std::ranges::count(done, 1, &Response::number));
-  c.is_scripts_reply = true;  // As with a script, the following error does not mean that nothing was done.
+  c.has_run = true;  // As with a script, the following error does not mean that nothing was done.
   if (set == keys || set == 0) co_return c.reply.integer(set == 0 ? 0 : 1);
   c.reply.error("ERR others set some of these keys at the same time: " + std::to_string(set) + " of " +
                 std::to_string(keys) + " were set here");
@@ -246,7 +246,7 @@ Task<> msetex(Conversation& c, const Node&) {
   if (const auto fault = read_msetex(c, sets)) co_return c.reply.error(*fault);
   const Condition condition = sets.front().condition;
   if (condition != Condition::none && sets.size() > 1) {
-    if (!c.is_in_group && !c.is_buffered)
+    if (!c.has_draft())
       co_return c.reply.error(
           Failure(ErrorCode::too_large,
                   region::with_key_named(

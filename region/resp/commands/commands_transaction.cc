@@ -1,5 +1,5 @@
-// Transactions: WATCH collects tokens, MULTI queues what comes (transaction.h), and EXEC hands it to the
-// connection.
+// The commands of transactions. WATCH collects tokens, MULTI queues the next commands (transaction.h), and
+// EXEC runs them (exec.h).
 
 #include <algorithm>
 #include <memory>
@@ -7,7 +7,7 @@
 
 #include "region/request/limit_errors.h"
 #include "region/resp/dispatch/commands.h"
-#include "region/resp/dispatch/rights.h"
+#include "region/resp/transactions/exec.h"
 
 namespace atolldb::resp {
 namespace {
@@ -22,37 +22,9 @@ void multi(Call& call) {
   call.reply.ok();
 }
 
-// Rights may have changed since the commands were queued. They are checked here for the last time: a
-// transaction that has begun is finished.
-std::optional<std::string> why_not_executed(const Call& call) {
-  if (call.session.queued->is_refused()) return "EXECABORT Transaction discarded because of previous errors.";
-  if (call.node.access->is_open()) return std::nullopt;
-  for (const QueuedCommand& queued : call.session.queued->commands())
-    if (const auto fault = check_rights(call.node, call.session, *queued.command, queued.views()))
-      return "EXECABORT Transaction discarded because of: " + fault->text;
-  return std::nullopt;
-}
-
-void drop_transaction(Session& session) {
-  session.queued.reset();
-  session.watched = {};
-}
-
-void exec(Call& call) {
-  if (!call.session.queued) return call.reply.error("ERR EXEC without MULTI");
-  const auto fault = why_not_executed(call);
-  call.executes = !fault && !call.session.watched.failed;
-  if (call.executes) return;
-  drop_transaction(call.session);
-  if (fault)
-    call.reply.error(*fault);
-  else
-    call.reply.null_array();
-}
-
 void discard(Call& call) {
   if (!call.session.queued) return call.reply.error("ERR DISCARD without MULTI");
-  drop_transaction(call.session);
+  call.session.drop_transaction();
   call.reply.ok();
 }
 
@@ -112,7 +84,7 @@ constexpr Command kTransactionCommands[] = {
     {"discard", 1, kTransactionFlags, kKeyless, "transactions", "Drops what was queued since MULTI.",
      discard},
     controlling(Control::exec, {"exec", 1, kAtOnce, kKeyless, "transactions",
-                                "Carries out what was queued since MULTI, atomically.", exec}),
+                                "Carries out what was queued since MULTI, atomically.", nullptr, run_exec}),
     controlling(Control::multi, {"multi", 1, kTransactionFlags, kKeyless, "transactions",
                                  "Queues the commands that follow, up to EXEC.", multi}),
     {"unwatch", 1, kFast | kRepeatable, kKeyless, "transactions", "Forgets the watched keys.", unwatch},

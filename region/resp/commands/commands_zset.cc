@@ -89,8 +89,9 @@ Task<> add_scores(Conversation& c, std::optional<Request> request) {
     co_return;
   }
   std::vector<Bytes> pairs = std::exchange(request->args, std::vector<Bytes>());
-  c.asks_again = pairs.size() > 2 * kElementsAtOnce;
-  const size_t step = c.asks_again ? 2 * portion_size(c) : pairs.size();
+  const bool is_large = pairs.size() > 2 * kElementsAtOnce;
+  c.delay_pipeline(is_large);
+  const size_t step = is_large ? 2 * portion_size(c) : pairs.size();
   int64_t count = 0;
   for (size_t at = 0; at < pairs.size(); at += step) {
     Request portion = *request;
@@ -121,7 +122,7 @@ Task<> remove_range(Conversation& c, const char* kind) {
   }
   int64_t count = 0;
   for (bool is_first = true; !next.args.empty(); is_first = false) {
-    const bool wants_all = is_first && c.may_restart;
+    const bool wants_all = is_first && c.runs_by_itself();
     Request portion = next;
     region::arg::RemovalLimit::set(portion, wants_all ? -limit : limit);
     Response done = co_await c.ask(std::move(portion));
@@ -131,7 +132,7 @@ Task<> remove_range(Conversation& c, const char* kind) {
       c.disregard_answers();
       const Response counted = co_await c.ask(std::move(size));
       if (c.failed(counted)) co_return;
-      c.may_restart = counted.number <= kRemovedAtomicallyMax;
+      if (counted.number > kRemovedAtomicallyMax) c.forgo_isolation();
       continue;
     }
     if (portion_failed(c, done, static_cast<size_t>(count))) co_return;
@@ -210,7 +211,7 @@ void zrevrank(Call& call) { ask_for_rank(call, true); }
 Task<> show_range(Conversation& c, RangeForm form) {
   std::optional<RangeQuery> query = parse_range_query(c.words.from(1), form, c.reply);
   if (!query) co_return;
-  c.asks_again = !query->is_short;
+  c.delay_pipeline(!query->is_short);
   Response all = co_await c.ask_pages(std::move(query->request));
   if (!c.failed(all)) write_members(c.reply, std::move(all.values), query->with_scores);
 }
@@ -254,7 +255,7 @@ Task<> zrandmember(Conversation& c, const Node& node) {
         Failure(ErrorCode::too_large, region::with_key_named(kCountOutOfRange, c.words[1])));
   if (with_scores && *count > INT64_MAX / 2) co_return c.reply.error("ERR value is out of range");
   const bool repeats = *count < -1;
-  c.asks_again = repeats;
+  c.delay_pipeline(repeats);
   // Older nodes do not tell the number of members, so their sample has to stand for the whole key.
   const int64_t among_min = c.is_in_group || node.cluster_has(Ability::format_15) ? 1 : kAmongMin;
   const int64_t among = repeats ? std::clamp(-*count, among_min, kAmongMax) : std::abs(*count);

@@ -112,7 +112,7 @@ Task<> combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
     const bool is_source = combination.has_source(c.words[1]);
     for (ResultStore out(c, Op::zreplace, c.words[1], is_source, result.size()); out.goes_on();) {
       move_scores(result, out);
-      out.answer(co_await c.ask(out.take_request()));
+      co_await out.write();
     }
   }
 }
@@ -130,7 +130,7 @@ Task<> zrangestore(Conversation& c, const Node&) {
   const RangeForm form{.takes_with_scores = false};
   std::optional<RangeQuery> query = parse_range_query(c.words.from(2), form, c.reply);
   if (!query) co_return;
-  region::arg::InSmallPages::set(query->request, c.is_in_group || c.is_buffered);
+  region::arg::InSmallPages::set(query->request, c.has_draft());
   c.stores_result = true;
   std::deque<std::pair<Bytes, Bytes>> range;
   do {
@@ -147,12 +147,12 @@ Task<> zrangestore(Conversation& c, const Node&) {
       range.emplace_back(std::move(page.values[i]), std::move(page.values[i + 1]));
     query->request.value = std::move(page.value);
     // An early restart saves reading the rest twice.
-    if (range.size() > region::kElementsMax) c.writes_portions = true;
+    if (range.size() > region::kElementsMax) c.want_isolation();
   } while (!query->request.value.empty());
   for (ResultStore out(c, Op::zreplace, c.words[1], c.words[1] == c.words[2], range.size()); out.goes_on();) {
     for (; out.wants_member(); range.pop_front())
       out.add(std::move(range.front().first), std::move(range.front().second));
-    out.answer(co_await c.ask(out.take_request()));
+    co_await out.write();
   }
 }
 

@@ -13,7 +13,7 @@ class ItemPages {
     if (read == Op::zrange) region::arg::InSmallPages::set(next_, c.is_in_group);
     if (read == Op::zrange)
       next_.args.insert(next_.args.begin(), region::kByRank);
-    else if ((c.is_in_group || c.is_buffered) && read != Op::pieces)
+    else if (c.has_draft() && read != Op::pieces)
       region::arg::PageSize::set(next_, static_cast<int64_t>(portion_size(c)));
   }
 

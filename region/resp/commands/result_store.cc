@@ -49,10 +49,10 @@ ResultStore::ResultStore(Conversation& c, Op replace, BytesView key, bool is_sou
     has_replied_ = true;
     return;
   }
-  const bool has_draft = c.is_in_group || c.is_buffered;
-  const bool prefers_one = is_source || (replace == Op::sreplace && !has_draft);
-  c.writes_portions = members_ > (prefers_one ? region::kElementsMax : kElementsAtOnce);
-  (has_draft ? is_split_ : asks_for_draft_) = c.writes_portions;
+  const bool prefers_one = is_source || (replace == Op::sreplace && !c.has_draft());
+  const bool is_large = members_ > (prefers_one ? region::kElementsMax : kElementsAtOnce);
+  c.want_isolation(is_large);
+  (c.has_draft() ? is_split_ : asks_for_draft_) = is_large;
 }
 
 void ResultStore::refuse(const Failure& failure) {
@@ -75,26 +75,20 @@ void ResultStore::add(Bytes&& member, Bytes&& score) {
   next_.args.push_back(std::move(score));
 }
 
-Request ResultStore::take_request() {
-  if (asks_for_draft_) return cheap_read_of(key_);
-  sent_ = added_;
-  unsent_bytes_ = 0;
-  return std::exchange(next_, request_of(add_, key_));
-}
-
-void ResultStore::answer(const Response& response) {
-  // The command gets this answer only if its driver could not restart it as a transaction.
+Task<> ResultStore::write() {
   if (std::exchange(asks_for_draft_, false)) {
-    c_.writes_portions = false;
+    co_await c_.isolate();
     if (members_ > region::kElementsMax)
       refuse(Failure(ErrorCode::too_large,
                      "the result for the key '" + printable_name(key_) + "' has " + std::to_string(members_) +
                          " members, but a command that cannot lock its keys stores at most " +
                          std::to_string(region::kElementsMax) + "; nothing was done"));
-    return;
+    co_return;
   }
-  has_replied_ = c_.failed(response);
-  if (has_replied_ || sent_ < members_) return;
+  sent_ = added_;
+  unsent_bytes_ = 0;
+  has_replied_ = c_.failed(co_await c_.ask(std::exchange(next_, request_of(add_, key_))));
+  if (has_replied_ || sent_ < members_) co_return;
   c_.reply.integer(static_cast<int64_t>(members_));
   has_replied_ = true;
 }

@@ -5,7 +5,7 @@
 //   ResultStore store(c, Op::sreplace, key, is_source, members);
 //   while (store.goes_on()) {
 //     while (store.wants_member()) store.add(next_member());
-//     store.answer(co_await c.ask(store.take_request()));
+//     co_await store.write();
 //   }
 
 #include <optional>
@@ -44,8 +44,8 @@ class ResultStore {
   bool wants_member() const;
   void add(Bytes&& member);
   void add(Bytes&& member, Bytes&& score);
-  Request take_request();
-  void answer(const Response& response);
+  // Writes the members that have been added since the previous call.
+  Task<> write();
 
  private:
   void refuse(const Failure& failure);

@@ -3,13 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/resp/connection/pipelined_exec.h"
 #include "region/resp/connection/way.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
-#include "region/resp/transactions/transaction_plan.h"
+#include "region/resp/transactions/exec.h"
 
 namespace atolldb::resp {
 
@@ -39,7 +38,7 @@ bool follows_pipelined_exec(const Command& command, const std::vector<BytesView>
                             const Pipeline& pipeline, const Node& node) {
   const std::optional<KeyView> key =
       key_of_sole_group(command, words, pipeline.session().database, node.placement);
-  if (key) return node.placement.group_of(*key) != pipeline.exec_group();
+  if (key) return node.placement.group_of(*key) != pipeline.sole_group();
   return command.control != Control::multi && !command.has(Command::kMarksNext, words);
 }
 
@@ -85,12 +84,12 @@ bool Admission::follows_all(const Command* command, const std::vector<BytesView>
   if (pipeline.awaits_watch() && (command == nullptr || !watches_keys(*command))) return true;
   if (session.queued)
     return command != nullptr && command->control == Control::exec &&
-           (!pipeline.exec_group() ||
-            group_of_pipelined_exec(session, node_) != KeyView(*pipeline.exec_group()));
+           (!pipeline.sole_group() ||
+            group_of_pipelined_exec(session, node_) != KeyView(*pipeline.sole_group()));
   if (command == nullptr || !takes(command->arity, words.size())) return false;
   if (command->has(Command::kSetsQuorum) || follows_for_messages(*command, pipeline)) return true;
   if (command->control == Control::token && pipeline.has_open_read()) return true;
-  if (pipeline.exec_group() && follows_pipelined_exec(*command, words, pipeline, node_)) return true;
+  if (pipeline.sole_group() && follows_pipelined_exec(*command, words, pipeline, node_)) return true;
   if (joins_pipeline(*command, words, session, node_)) return false;
   if (pipeline.may_hold_requests() && (command->has(Command::kBlocks) || command->control == Control::reset))
     return true;
@@ -189,7 +188,11 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
   session.is_default |=
       !node_.access->is_open() && session.who == region::Who{} && !is_for_anybody(*command, words);
   if (!node_.monitors.empty()) show_to_monitors(node_, session, *command, words);
-  pipeline.begin(*command, words, asked);
+  if (!session.queued || command->has(Command::kAtOnce)) return pipeline.begin(*command, words, asked);
+  if (const auto fault = unfit_for_transaction(*command, words, session.database, node_))
+    return pipeline.refuse(*fault);
+  const std::optional<Failure> fault = session.queued->queue(*command, words);
+  fault ? pipeline.reply_error(*fault) : pipeline.reply_status("QUEUED");
 }
 
 }  // namespace atolldb::resp

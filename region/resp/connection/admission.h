@@ -27,7 +27,7 @@ class Admission {
   void cancel(const Session& session);
   static void apply_reply_mode(const Command* command, const std::vector<BytesView>& words,
                                Pipeline& pipeline);
-  // Checks the command, and either rejects it or begins it.
+  // Checks the command, and then rejects it, begins it, or queues it after MULTI.
   void submit(const Command* command, const std::vector<BytesView>& words, Pipeline& pipeline,
               std::vector<Asked>& asked) const;
 

@@ -9,8 +9,8 @@
 #include "region/request/request_move.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_script.h"
+#include "region/resp/connection/way.h"
 #include "region/resp/protocol/parser.h"
-#include "region/resp/transactions/lone_command.h"
 
 namespace atolldb::resp {
 

@@ -24,7 +24,7 @@ constexpr const char* kRightIsLost = "its user may no longer read a key that the
 
 bool is_inside_reply(const Pipeline& pipeline) {
   return pipeline.replies().has_passed_part &&
-         (pipeline.is_executing() || pipeline.exec_group() || !pipeline.replies().held.empty());
+         (pipeline.streams_reply() || pipeline.sole_group() || !pipeline.replies().held.empty());
 }
 
 void write_invalidation(Writer& out, const auto& keys) {
@@ -37,7 +37,7 @@ void write_invalidation(Writer& out, const auto& keys) {
 
 // -- Requests
 
-// Outside a transaction, each unanswered command has a slot in the pipeline.
+// Each unanswered command has a slot in the pipeline.
 void Caching::note_progress(Pipeline& pipeline) {
   Session& session = pipeline.session();
   const uint64_t commands = session.tracking->commands();

@@ -25,20 +25,20 @@ BytesView key_to_log(const Transaction* transaction) {
 
 slow::Ticket CommandTimer::begin(const Command& command, std::span<const BytesView> words,
                                  const Session& session, Instant began) const {
-  if (node_.slow_log == nullptr || transaction_ || command.has(Command::kOnCopies)) return nullptr;
-  const BytesView key = words.empty() ? key_to_log(session.queued.get()) : key_to_log(command, words);
+  if (node_.slow_log == nullptr || command.has(Command::kOnCopies)) return nullptr;
+  const BytesView key =
+      command.control == Control::exec ? key_to_log(session.queued.get()) : key_to_log(command, words);
   slow::Ticket ticket = node_.slow_log->begin(command.name, {key, session.database}, began);
   if (began < node_.statistics->now()) node_.slow_log->charge(*ticket);
   return ticket;
 }
 
 void CommandTimer::note_reply(const slow::Ticket& ticket) const {
-  if (ticket || transaction_) node_.slow_log->charge(ticket ? *ticket : *transaction_);
+  if (ticket) node_.slow_log->charge(*ticket);
 }
 
 void CommandTimer::end(const slow::Ticket& ticket, const Session& session) const {
-  if (!ticket) return note_reply(ticket);
-  if (!node_.slow_log->is_slow(*ticket)) return;
+  if (!ticket || !node_.slow_log->is_slow(*ticket)) return;
   node_.slow_log->add(*ticket, {session.endpoint.port, session.endpoint.peer, session.name,
                                 node_.access->user_of(session.who)});
 }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "region/resp/cluster/sentinel_commands.h"
+#include "region/resp/transactions/forwarded_commits.h"
 
 namespace atolldb::resp {
 
@@ -41,6 +42,13 @@ void Connection::run_alone(const region::Request& options, const std::vector<Byt
     state.write_checks = options.value;
   ++commands_;
   admission_.submit(command, words, pipeline_, asked);
+  go_on(asked);
+}
+
+void Connection::run_forwarded(region::Request&& transaction, std::vector<Asked>& asked) {
+  pipeline_.end_input();
+  pipeline_.begin_own([&](Conversation& c) { return commit_forwarded(c, node_, std::move(transaction)); },
+                      asked);
   go_on(asked);
 }
 
@@ -192,7 +200,7 @@ void Connection::resume(std::vector<Asked>& asked) {
 // The reply to EXEC is written in pieces, and no message may stand between them.
 bool Connection::holds_messages() const {
   const region::Allowance* limits = session().seat.limits();
-  return pipeline_.is_executing() || !pipeline_.replies().held.empty() ||
+  return pipeline_.streams_reply() || !pipeline_.replies().held.empty() ||
          session().subscriber->is_confirming ||
          (limits != nullptr && limits->owes_bytes(node_.statistics->now()));
 }
@@ -231,7 +239,7 @@ void Connection::set_unwritten(size_t bytes, bool pressed, std::vector<Asked>& a
 void Connection::end(BytesView why) {
   if (closing()) return;
   pipeline_.read_ahead().cancel();
-  pipeline_.end_with(why);
+  pipeline_.reply_error(Bytes(why));
   stop();
 }
 

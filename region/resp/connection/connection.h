@@ -30,6 +30,9 @@ class Connection {
   // Runs the only command of this connection, with the database, quorums, session and timeout of `options`.
   void run_alone(const region::Request& options, const std::vector<BytesView>& words, region::Who who,
                  std::vector<Asked>& asked);
+  // Makes an Op::forwarded_transaction the only work of this connection. Its output is then the encoded
+  // response (forwarded_commits.h).
+  void run_forwarded(region::Request&& transaction, std::vector<Asked>& asked);
   // Bytes that have arrived.
   void receive(BytesView bytes, std::vector<Asked>& asked);
   // The answer to what was asked. Another one to the same is ignored.
@@ -55,8 +58,7 @@ class Connection {
   // The client sends nothing more and may still read: what it sent is executed and answered.
   // A blocking pop is the exception: it pops nothing, and drops the commands behind it.
   void end_input() { pipeline_.end_input(); }
-  // Answers a wrong password once its time has come, repeats a lone command that has found no room, and
-  // renews holds.
+  // Continues the tasks that wait for a tick, and renews locks.
   void tick(Instant now, std::vector<Asked>& asked);
   // The next command waits until this time because of the user's limits.
   const std::optional<Instant>& slowed_until() const { return admission_.slowed_until(); }

@@ -1,9 +1,10 @@
 #pragma once
 // Runs the admitted commands of one connection, and passes their replies to the ReplyQueue in the order of
 // the commands. Each command in flight has a numbered slot, and RequestOrder decides when its requests leave.
-// While a transaction runs, every slot is one of its steps.
+// A command is either one plain request, or one task (way.h).
 
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <vector>
@@ -11,25 +12,19 @@
 #include "region/request/overload.h"
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/connection/command_timer.h"
+#include "region/resp/connection/failed_writes.h"
 #include "region/resp/connection/hang_up.h"
 #include "region/resp/connection/postponed_reads.h"
 #include "region/resp/connection/read_ahead.h"
 #include "region/resp/connection/reply_queue.h"
 #include "region/resp/connection/request_order.h"
-#include "region/resp/dispatch/command_run.h"
-#include "region/resp/dispatch/refusal_check.h"
-#include "region/resp/transactions/failed_writes.h"
-#include "region/resp/transactions/lone_command.h"
+#include "region/resp/connection/way.h"
 
 namespace atolldb::resp {
-
-class Execution;
 
 class Pipeline {
  public:
   Pipeline(uint64_t id, Endpoint&& endpoint, const Node& node, Prng& random, const ConnectionLimits& limits);
-  ~Pipeline();
-  Pipeline(Pipeline&&) noexcept;
 
   void note_input(size_t bytes, bool follows_buffered);
   // The next command has `bytes` bytes, and begins at byte `at` of the connection's input.
@@ -38,8 +33,10 @@ class Pipeline {
     failed_.note_command_at(at);
     if (redirects_) redirects_->note_command(at, bytes, first_slot_, next_slot());
   }
-  // Runs an admitted command, or queues it after MULTI.
+  // Runs an admitted command.
   void begin(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
+  // Runs a task of the node itself, which counts as no command. Requires: empty().
+  void begin_own(const std::function<Task<>(Conversation&)>& task, std::vector<Asked>& asked);
   void refuse(const Failure& error) {
     if (session_.queued) session_.queued->refuse();
     reply_error(error);
@@ -50,6 +47,7 @@ class Pipeline {
     failed_.note(next_slot() - 1, write.entry, code);
   }
   void reply_error(const Failure& error);
+  void reply_status(BytesView status);
   void answer(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked);
   // Continues the work that has waited for a response or for the client.
   void advance(std::vector<Asked>& asked);
@@ -59,7 +57,6 @@ class Pipeline {
   bool tick(Instant now, std::vector<Asked>& asked);
   void prepare(Request& request) const;
 
-  void end_with(BytesView error) { execution_ ? void(last_error_ = error) : reply_error(Bytes(error)); }
   void end_input() {
     ended_ = true;
     abandon_wait();
@@ -70,7 +67,7 @@ class Pipeline {
     return is_interrupted_ = is_interrupted_ || hang_up_.may_repeat_writes(session_, has_input);
   }
   void abandon_wait() {
-    if (barrier_ != nullptr && !execution_ && !slots_.back().lone) barrier_->blocking.is_abandoned = true;
+    if (barrier_ != nullptr) barrier_->blocking.is_abandoned = true;
   }
 
   bool is_known() const { return node_.access->knows(session_.who); }
@@ -81,15 +78,15 @@ class Pipeline {
   bool is_blocked() const;
   region::Deferral deferral_of(uint32_t slot, uint32_t number) const;
   size_t commands_in_flight() const { return slots_.size(); }
-  bool has_commands() const { return !slots_.empty() || execution_ || read_ahead_.is_waiting(); }
+  bool has_commands() const { return !slots_.empty() || read_ahead_.is_waiting(); }
   bool has_work() const { return has_commands() || !replies_.held.empty(); }
   bool is_half_done() const {
-    return execution_ || lone_commands_ > 0 || read_ahead_.is_waiting() ||
-           (barrier_ != nullptr && barrier_writes_) || !splits_.empty() ||
+    return exclusive_slots_ > 0 || read_ahead_.is_waiting() || (barrier_ != nullptr && barrier_writes_) ||
+           !splits_.empty() ||
            (replies_.held.is_active() &&
             (!replies_.held.empty() || (!slots_.empty() && barrier_ == nullptr)));
   }
-  bool is_executing() const { return execution_ != nullptr; }
+  bool streams_reply() const { return barrier_ != nullptr && barrier_->streams_reply; }
   bool has_input_ended() const { return ended_; }
   bool is_interrupted() const { return is_interrupted_; }
   bool has_hung_up() const { return has_hung_up_; }
@@ -104,7 +101,7 @@ class Pipeline {
   uint64_t received() const { return received_; }
   const Command& latest_command() const { return all_commands()[slots_.back().command]; }
   bool awaits_watch() const { return watch_slot_.has_value(); }
-  const std::optional<Key>& exec_group() const { return exec_group_; }
+  const std::optional<Key>& sole_group() const { return sole_group_; }
   Conversation* barrier() const { return barrier_; }
   Redirects* redirects() const { return redirects_.get(); }
   const HangUp& hang_up() const { return hang_up_; }
@@ -120,18 +117,17 @@ class Pipeline {
   enum class OpenRead : uint8_t { none, first_request, goes_on };
 
   struct Slot {
-    std::unique_ptr<LoneCommand> lone;  // This outlives the task of its attempt, which is in `run`.
     CommandRun run;
     Call::Later later = nullptr;
     std::optional<region::Behind> behind;  // the largest lag of its responses
     Protocol protocol = Protocol::resp2;
     uint16_t command = 0;  // Command::number
-    RefusalCheck check;    // Only the steps of a transaction use this.
     Instant begun;
     slow::Ticket ticket;
     bool done = false;
     bool read = false, writes = false;
-    bool of_script = false;  // its reply may be any error, and says nothing of the region
+    bool has_run = false;       // See Conversation::has_run.
+    bool is_exclusive = false;  // See is_exclusive(Way).
     OpenRead open_read = OpenRead::none;
     uint64_t group = 0;  // This is RequestOrder's number for the group of an open read.
     uint32_t items = 0;  // its share of ConnectionLimits::pipeline_items_max
@@ -156,17 +152,18 @@ class Pipeline {
     request.r = 0;
     request.needs_quorum |= region::is_read(request.op);
   }
-  void run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
-                   std::vector<Asked>& asked);
-  void begin_coroutine(const Command& command, const std::vector<BytesView>& words, region::Who who,
-                       std::vector<Asked>& asked);
-  Slot slot_for_coroutine(const Command& command, const std::vector<BytesView>& words, region::Who who,
-                          Hold&& hold);
+  void add_own_region(Request& request) const;
+  void send_request(const Command& command, const std::vector<BytesView>& words, Call& call, Slot&& slot,
+                    std::vector<Asked>& asked);
+  void begin_task(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
   Conversation& open_conversation(Slot& slot, const std::vector<BytesView>& words, uint8_t database,
                                   region::Who who, Hold&& hold);
-  // Returns false if the coroutine has already ended.
+  // Returns false if the task has already ended.
   bool converse(Slot&& slot, std::vector<Asked>& asked);
-  void queue(const Command& command, const std::vector<BytesView>& words);
+  void block_later_commands(Conversation& conversation) {
+    barrier_ = &conversation;
+    barrier_writes_ = conversation.writes;
+  }
   void take_asked(uint32_t slot, std::vector<Asked>& asked);
   void finish_request(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked);
   void deliver(uint32_t number, uint32_t part, region::Response&& response, std::vector<Asked>& asked);
@@ -174,36 +171,27 @@ class Pipeline {
   void end_task(uint32_t number);
   void end_command(Slot& slot, uint32_t number);
   uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
-  bool refuse_after_failure(const Command& command);
   void note_cross_slot() { node_.statistics->cross_slot.note_client(session_, node_); }
   void refuse_for_memory(const Command& command);
   void reply_from_read_ahead(const Command& command, const std::vector<BytesView>& words);
-  void begin_execution(const Command& exec, std::vector<Asked>& asked);
-  void run_transaction(std::vector<Asked>& asked);
-  void begin_step(std::vector<Asked>& asked);
-  void end_execution();
-  void begin_lone(const Command& command, const std::vector<BytesView>& words, region::Who who,
-                  std::vector<Asked>& asked);
-  Conversation& reopen(Slot& slot, const std::vector<BytesView>& words, Hold&& hold);
-  void make_lone(Slot& slot, const std::vector<BytesView>& words);
-  void await_attempt(Slot& slot);
-  void begin_attempt(std::vector<Asked>& asked);
+  void restart_as_lone(Slot& slot);
   bool try_restart(uint32_t number);
   bool awaits_many_values() const;
   bool try_read_later(uint32_t number, const Response& first_page);
   void pause_group(Slot& slot);
   [[gnu::cold]] void answer_beside_splits(uint32_t slot, uint32_t number, Response&& response,
                                           std::vector<Asked>& asked);
-  void renew_holds(std::vector<Asked>& asked);
-  void await_turn(const Slot& slot);
-  std::optional<Response> refusal_of_new_start() const;
+  void renew_locks(std::vector<Asked>& asked);
+  void note_pause(const Slot& slot);
+  void resume(uint32_t number, Response&& verdict, std::vector<Asked>& asked);
+  Response verdict_on_turn();
   void take_turn(std::vector<Asked>& asked);
   bool fits(const Slot& slot, const region::Response& response) const;
   bool postpones(uint32_t number, const region::Response& response);
   void hang_up_if_due(const Slot& slot, const region::Response& response);
   Writer writer(Output& output, Protocol protocol) { return Writer(output, protocol, *node_.statistics); }
   // A reply goes straight to the output if no earlier reply is pending. Otherwise it waits in its slot.
-  bool is_next_direct() const { return slots_.empty() && !execution_ && !replies_.held.is_active(); }
+  bool is_next_direct() const { return slots_.empty() && !replies_.held.is_active(); }
   Output& output_for_new_slot(Slot& slot) { return is_next_direct() ? replies_.next() : slot.reply; }
   void push_done(Slot&& slot);
   void finish_slots();
@@ -216,8 +204,6 @@ class Pipeline {
   uint32_t first_slot_ = 0;          // the number of slots_.front()
   Conversation* barrier_ = nullptr;  // No command begins until this coroutine has ended.
   bool barrier_writes_ = false;
-  std::unique_ptr<Execution> execution_;
-  Bytes last_error_;  // This error follows the execution's reply.
   PostponedReads postponed_;
   RequestOrder order_;
   std::map<uint32_t, Split> splits_;  // by slot
@@ -225,9 +211,9 @@ class Pipeline {
   FailedWrites failed_;
   std::unique_ptr<Redirects> redirects_;  // This is set at the cluster port.
   CommandTimer timer_{node_};
-  // While this is set, all commands in flight belong to this group. The last EXEC has `exec_slot_`.
-  std::optional<Key> exec_group_;
-  uint32_t exec_slot_ = 0;
+  // While this is set, all commands in flight belong to this group. It lasts until `group_slot_` ends.
+  std::optional<Key> sole_group_;
+  uint32_t group_slot_ = 0;
   std::optional<uint32_t> watch_slot_;  // Only further WATCH commands begin until this WATCH has ended.
   uint64_t received_ = 0;               // counts the bytes of all input
   bool is_last_input_ = false;          // No input follows the command that begins.
@@ -235,11 +221,9 @@ class Pipeline {
   bool is_interrupted_ = false;
   bool has_hung_up_ = false;  // The rest of the latest command's reply is dropped.
   size_t items_in_flight_ = 0;
-  size_t lone_commands_ = 0, paused_groups_ = 0;
-  size_t awaiting_turn_ = 0;               // So many coroutines wait until all earlier commands are answered.
-  bool ended_ = false;                     // The client sends nothing more.
-  std::optional<Instant> wrong_password_;  // `wrong_slot_` has waited for its error since this time.
-  uint32_t wrong_slot_ = 0;
+  size_t exclusive_slots_ = 0, paused_groups_ = 0;
+  size_t awaiting_turn_ = 0;  // So many coroutines wait until all earlier commands are answered.
+  bool ended_ = false;        // The client sends nothing more.
 };
 
 }  // namespace atolldb::resp

@@ -5,76 +5,23 @@
 
 #include "region/request/refusals.h"
 #include "region/resp/connection/pipeline.h"
-#include "region/resp/connection/way.h"
 #include "region/resp/dispatch/one_group.h"
 
 namespace atolldb::resp {
 
 // -- Lone commands
 
-void Pipeline::begin_lone(const Command& command, const std::vector<BytesView>& words, region::Who who,
-                          std::vector<Asked>& asked) {
-  node_.statistics->begin(command.number);
-  postponed_.note_coroutine(next_slot());
-  Slot& slot = slots_.emplace_back();
-  slot.command = command.number;
-  slot.protocol = session_.protocol;
-  slot.begun = read_ahead_.start_time();
-  slot.ticket = timer_.begin(command, words, session_, slot.begun);
-  barrier_ = &open_conversation(slot, {}, session_.database, who, Hold(*node_.room));
-  barrier_writes_ = barrier_->writes;
-  make_lone(slot, words);
-  take_turn(asked);
-}
-
-// Drops the slot's task, and gives the command a fresh conversation. Later commands may have changed the
-// session, so the database and the user are those of the old conversation.
-Conversation& Pipeline::reopen(Slot& slot, const std::vector<BytesView>& words, Hold&& hold) {
-  const Conversation* old = slot.run.conversation();
-  const bool is_barrier = barrier_ == old;
-  Conversation& fresh = open_conversation(slot, words, old->database, old->who, std::move(hold));
-  if (is_barrier) barrier_ = &fresh;
-  return fresh;
-}
-
-void Pipeline::make_lone(Slot& slot, const std::vector<BytesView>& words) {
-  slot.lone = std::make_unique<LoneCommand>(all_commands()[slot.command], words, *node_.room);
-  ++lone_commands_;
-  await_attempt(slot);
-}
-
-void Pipeline::await_attempt(Slot& slot) {
-  reopen(slot, {}, Hold(*node_.room)).awaits_turn = true;
-  ++awaiting_turn_;
-}
-
-// Requires: the oldest command is a lone command, and has a fresh conversation.
-void Pipeline::begin_attempt(std::vector<Asked>& asked) {
-  Slot& slot = slots_.front();
-  const Command& command = all_commands()[slot.command];
-  Conversation* conversation = slot.run.conversation();
-  if (!session_.is_bulk && failed_.refuses(command)) {
-    node_.statistics->reject(command.number);
-    node_.statistics->leave();
-    conversation->reply.error(failed_.refusal());
-    return end_task(first_slot_);
-  }
-  node_.statistics->go_on(command.number);
-  if (slot.lone->is_atomic()) {
-    conversation->run(slot.lone->run(*conversation, node_));
-    return continue_task(first_slot_, asked);
-  }
-  const std::vector<BytesView> words = slot.lone->words();
-  Hold hold(*node_.room);
-  if (!hold.grow(task_bytes(command, words))) {
-    conversation->reply.error(Failure(ErrorCode::busy, kNoRoomForCommands));
-    return slot.lone->prepare_next_attempt(*conversation) ? await_attempt(slot) : end_task(first_slot_);
-  }
-  conversation = &reopen(slot, words, std::move(hold));
-  conversation->who = region::kNodeItself;  // The rights to the keys have been checked.
-  Call call{Words<BytesView>(words), session_, node_, random_, conversation->reply};
-  slot.run.begin(command, call, RunsOn::port);
-  continue_task(first_slot_, asked);
+// Replaces the slot's task. Later commands may have changed the session, so the database and the user are
+// those of the old task.
+void Pipeline::restart_as_lone(Slot& slot) {
+  const CommandRun dropped = std::move(slot.run);
+  const Conversation& old = *dropped.conversation();
+  Conversation& fresh = open_conversation(slot, {}, old.database, old.who, Hold(*node_.room));
+  if (barrier_ == &old) barrier_ = &fresh;
+  slot.is_exclusive = true;
+  ++exclusive_slots_;
+  begin_way(Way::lone, all_commands()[slot.command], {old.words.begin(), old.words.end()}, slot.run, node_);
+  note_pause(slot);
 }
 
 // Restarts a suspended task as a lone command if needed. That is possible only while no later command can
@@ -82,16 +29,19 @@ void Pipeline::begin_attempt(std::vector<Asked>& asked) {
 bool Pipeline::try_restart(uint32_t number) {
   Slot& slot = slots_[number - first_slot_];
   Conversation& conversation = *slot.run.conversation();
-  if (!conversation.is_past_first_question() || slot.lone || execution_ || splits_.contains(number) ||
-      (barrier_ != &conversation && slot.open_read == OpenRead::none))
+  const bool asks_again =
+      conversation.is_past_first_question() || conversation.paused_for() != Conversation::Pause::none;
+  if (!asks_again || slot.is_exclusive || splits_.contains(number) ||
+      (barrier_ != &conversation && slot.open_read == OpenRead::none) ||
+      (conversation.forgoes_isolation() && !conversation.wants_isolation()))
     return false;
-  if (!std::exchange(conversation.may_restart, false) && !conversation.writes_portions) return false;
+  conversation.forgo_isolation();
   const Command& command = all_commands()[slot.command];
   const std::vector<BytesView> words(conversation.words.begin(), conversation.words.end());
-  if (!(conversation.writes_portions || restarts_as_transaction(command, words)) ||
+  if (!(conversation.wants_isolation() || restarts_as_transaction(command, words)) ||
       !can_be_lone(command, words, session_, node_))
     return false;
-  make_lone(slot, words);
+  restart_as_lone(slot);
   return true;
 }
 
@@ -129,9 +79,8 @@ bool Pipeline::try_read_later(uint32_t number, const Response& first_page) {
       (!can_wait || node_.room->fits_unread(bytes_of_values(first_page), replies_.unread_bytes())))
     return false;
   Slot& slot = slots_[number - first_slot_];
-  const Words<Bytes>& words = slot.run.conversation()->words;
   pause_group(slot);
-  make_lone(slot, {words.begin(), words.end()});
+  restart_as_lone(slot);
   return true;
 }
 

@@ -6,7 +6,7 @@
 #include "crdt/base/canary.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
-#include "region/resp/transactions/failed_writes.h"
+#include "region/resp/connection/failed_writes.h"
 
 namespace atolldb::resp {
 

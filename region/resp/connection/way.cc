@@ -6,7 +6,9 @@
 #include "region/resp/dispatch/each_group.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
+#include "region/resp/transactions/exec.h"
 #include "region/resp/transactions/key_commands.h"
+#include "region/resp/transactions/lone_command.h"
 #include "region/resp/transactions/transaction_plan.h"
 
 namespace atolldb::resp {
@@ -75,6 +77,11 @@ bool may_be_open_read(const Command& command, const std::vector<BytesView>& word
 // Blocking pops send transactions by themselves.
 Way way_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
            const Node& node, bool is_pipelined) {
+  if (command.control == Control::exec)
+    return is_pipelined && group_of_pipelined_exec(session, node) ? Way::joined_exec : Way::exec;
+  const auto lone_if_possible = [&] {
+    return can_be_lone(command, words, session, node) ? Way::lone : Way::direct;
+  };
   if (is_pipelined && joins_pipeline(command, words, session, node)) return Way::joined;
   if (!session.write_checks.empty()) return Way::group;
   if (command.has(Command::kIsolated)
@@ -84,16 +91,36 @@ Way way_of(const Command& command, const std::vector<BytesView>& words, const Se
     if (prefers_availability(command, words, session, node)) return Way::direct;
     const bool is_short =
         command.has(Command::kOneStep) && Transaction::bytes_of(words) <= kOneRequestBytesMax;
-    return is_short ? Way::group : Way::lone;
+    return is_short ? Way::group : lone_if_possible();
   }
   if (command.has(Command::kIsolated) || comes_in_portions(command, words.size()) ||
       is_large_zadd(command, words) || stores_into_source(command, words) ||
       repeats_its_key(command, words) || moves_or_stores_across_groups(command, words, session, node))
-    return Way::lone;
+    return lone_if_possible();
   if (repeats_one_of_its_groups(command, words, session.database, node.placement) &&
       node.cluster_has(Ability::format_15) && !prefers_availability(command, words, session, node))
     return Way::each_group;
   return is_pipelined && may_be_open_read(command, words, session, node) ? Way::open_read : Way::direct;
+}
+
+void begin_way(Way way, const Command& command, const std::vector<BytesView>& words, CommandRun& run,
+               const Node& node) {
+  Conversation& c = *run.conversation();
+  if (way == Way::lone) return c.run(run_lone(c, node, transaction_of(command, words, *node.room)));
+  if (way == Way::joined_exec) return c.run(run_joined_exec(c, node));
+  if (way == Way::group || way == Way::joined) return run.begin(command, node, RunsOn::coordinator);
+  c.calls_each_group = c.may_split = way == Way::each_group;
+  Call call{Words<BytesView>(words), *c.session, node, c.random, c.reply};
+  run.begin(command, call, RunsOn::port);
+}
+
+// A session that may wait for another region keeps the usual timeout, so that it learns of the lag in time.
+void make_patient(region::Request& request, const Session& session) {
+  if (!region::is_transaction(request.op)) return;
+  set_flag(request, region::TransactionFlag::yields);
+  // A commit across groups keeps its other locks while it waits for a lost request.
+  if (region::arg::HasCommitStep::of(request)) return;
+  if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
 }
 
 // An older coordinator would let a joined command take the item that its bundle has pushed for a blocked

@@ -1,10 +1,10 @@
 #pragma once
-// Chooses how the port runs a command outside MULTI that is more than one plain request
+// Chooses how the port runs a command that is more than one plain request, and starts the task of that way
 // (docs/internals/replication/transactions.md, rule 24).
 
 #include <vector>
 
-#include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/command_run.h"
 
 namespace atolldb::resp {
 
@@ -22,11 +22,28 @@ enum class Way : uint8_t {
   each_group,
   // The command is a transaction of its own, which begins in its turn (transactions/lone_command.h).
   lone,
+  // An EXEC has its connection to itself (transactions/exec.h).
+  exec,
+  // An EXEC is one call of a coordinator. Later commands on its group begin, and may share its bundle.
+  joined_exec,
 };
+
+// Such a command runs only as the oldest command of its connection, so its requests need no order.
+constexpr bool is_exclusive(Way way) { return way == Way::lone || way == Way::exec; }
+// Such a task reserves the memory for its commands by itself.
+constexpr bool reserves_own_memory(Way way) { return is_exclusive(way) || way == Way::joined_exec; }
 
 // Returns the way as far as the arguments show it. `is_pipelined` says that other commands surround this one.
 Way way_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
            const Node& node, bool is_pipelined);
+// Starts the task of the way. Requires: `run` is open, with the command's words unless the way is `lone`.
+void begin_way(Way way, const Command& command, const std::vector<BytesView>& words, CommandRun& run,
+               const Node& node);
+// Lets a request of a lone command wait longer than others for its key, and lets those others pass it.
+void make_patient(region::Request& request, const Session& session);
+// This extends the timeout, because large commands on one key run one at a time and may each take seconds.
+inline constexpr uint32_t kLonePatienceMs = 30'000;
+
 // Returns whether the way of a pipelined command is Way::joined.
 bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
                     const Node& node);

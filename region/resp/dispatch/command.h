@@ -36,9 +36,8 @@ struct Call {
   using Later = void (*)(Writer& reply, const Session& session, const Node& node);
   void answer_later(Later how) { later = how; }
   Later later = nullptr;
-  // The password was wrong. To slow down guessing, a uniform error is sent late, and later commands wait.
-  bool refused = false;
-  bool executes = false;  // The connection has to run the session's queued commands.
+  // If this is set, the command goes on as this task, which gets no arguments. Later commands wait for it.
+  Task<> (*task)(Conversation& conversation, const Node& node) = nullptr;
   std::optional<region::Request> request;
   Render render = nullptr;
   int64_t option = 0;
@@ -226,6 +225,15 @@ constexpr bool writes_key_at(const Command& command, size_t place) {
 }
 // Returns cross_slot() for something that needs keys of one group. `what` is the subject of its sentence.
 Failure across_groups(BytesView what, const Placement& placement);
+// Returns the error for a command with the flag Command::kIsolated that cannot be a transaction.
+inline Failure needs_transaction(const Command& command) {
+  return {ErrorCode::not_offered,
+          "'" + Bytes(command.name) + "' needs a transaction, and cannot have one here"};
+}
+// Returns whether the command's result depends on keys that it does not name.
+constexpr bool looks_at_all_keys(const Command& command) {
+  return command.routine != nullptr && command.keys.empty() && !command.has(Command::kAtOnce);
+}
 constexpr bool watches_keys(const Command& command) {
   return command.has(Command::kAtOnce) && !command.keys.empty();
 }

@@ -12,6 +12,15 @@ size_t task_bytes(const Command& command, const std::vector<BytesView>& words) {
   return bytes;
 }
 
+std::optional<Failure> refusal_of_task(const Command& command, const std::vector<BytesView>& words) {
+  constexpr size_t kTaskArgumentsMax = 128U << 10;
+  if (sends_portions(command) || words.size() <= kTaskArgumentsMax) return std::nullopt;
+  return Failure(ErrorCode::too_large, "found " + std::to_string(words.size()) +
+                                           " arguments, expected at most " +
+                                           std::to_string(kTaskArgumentsMax) +
+                                           " in a command of several keys" + note_of_last_key(words));
+}
+
 Conversation& CommandRun::open(std::vector<Bytes>&& words, Protocol protocol, uint8_t database,
                                const Node& node, Prng& random, Hold&& hold) {
   conversation_ =
@@ -23,7 +32,7 @@ Conversation& CommandRun::open(std::vector<Bytes>&& words, Protocol protocol, ui
 void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
   if (command.routine != nullptr) return begin_coroutine(command, call, site);
   command.run(call);
-  if (!call.request) return;
+  if (!call.request) return call.task != nullptr ? continue_as_task(call) : void();
   call.request->key.move_to(call.session.database);
   render_ = call.render;
   option_ = call.option;
@@ -34,6 +43,12 @@ void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
   if (comes_in_portions(command, call.words.size())) return begin_coroutine(command, call, site);
   if (command.has(kLooksUp)) lookup_ = call.request->op;
   lookup_database_ = call.session.database;
+}
+
+void CommandRun::continue_as_task(Call& call) {
+  Conversation& c =
+      open({}, call.reply.protocol(), call.session.database, call.node, call.random, Hold(*call.node.room));
+  c.run(call.task(c, call.node));
 }
 
 void CommandRun::begin_coroutine(const Command& command, Call& call, RunsOn site) {
@@ -63,13 +78,6 @@ void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
   c.may_split =
       (removes_items || deletes_keys || stores_from_sources(command)) && node.cluster_has(Ability::format_15);
   c.run(run_at_coordinator(c, node));
-}
-
-std::vector<Conversation::Asked> CommandRun::next_requests() {
-  std::vector<Conversation::Asked> all = conversation_->take_asked();
-  if (!conversation_->names_databases)
-    for (Conversation::Asked& one : all) one.request.key.move_to(conversation_->database);
-  return all;
 }
 
 }  // namespace atolldb::resp

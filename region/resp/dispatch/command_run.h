@@ -18,6 +18,11 @@ enum class RunsOn : uint8_t { port, write_buffer, locked_keys, coordinator };
 
 // Estimates the memory of a command's task: its arguments, and one request and response for each or for all.
 size_t task_bytes(const Command& command, const std::vector<BytesView>& words);
+// Returns the error for a command that has too many arguments for its task.
+std::optional<Failure> refusal_of_task(const Command& command, const std::vector<BytesView>& words);
+inline bool needs_task(const Command& command, size_t words) {
+  return command.routine != nullptr || comes_in_portions(command, words);
+}
 inline bool sends_portions(const Command& command) {
   return command.routine == nullptr || command.has(Command::kPortions);
 }
@@ -35,7 +40,7 @@ class CommandRun {
   Conversation* conversation() const { return conversation_.get(); }
   bool is_suspended() const { return conversation_ && !conversation_->done(); }
   // Requires: conversation().
-  std::vector<Conversation::Asked> next_requests();
+  std::vector<Conversation::Asked> next_requests() { return conversation_->take_asked(); }
   // A command with only one request writes its reply to `reply`.
   void answer(uint32_t number, Response&& response, Writer reply) {
     if (conversation_) return conversation_->answer(number, std::move(response));
@@ -51,6 +56,7 @@ class CommandRun {
   Output take_reply() { return std::move(std::exchange(conversation_, nullptr)->output); }
 
  private:
+  [[gnu::cold]] void continue_as_task(Call& call);
   void begin_coroutine(const Command& command, Call& call, RunsOn site);
 
   std::unique_ptr<Conversation> conversation_;

@@ -55,10 +55,18 @@ void Conversation::begin(std::vector<region::Request>&& requests) {
   hold_.shrink_to(command_bytes_ + kept_);
 }
 
+Task<> Conversation::isolate() {
+  wants_isolation_ = true;
+  if (runs_by_itself()) co_await pause(Pause::isolation);
+  wants_isolation_ = has_draft();
+}
+
 std::vector<Conversation::Asked> Conversation::take_asked() {
+  if (nested_ != nullptr) return nested_->take_asked();
   std::vector<Asked> out;
   for (; sent_ < asked_.size() && sent_ - answered_ < asked_at_once; ++sent_) {
     out.push_back({static_cast<uint32_t>(sent_), std::move(asked_[sent_])});
+    if (!names_databases) out.back().request.key.move_to(database);
     // A command that collects pages keeps their key for the error of bound().
     if (kept_ > 0) asked_[sent_].key = out.back().request.key;
   }
@@ -66,9 +74,18 @@ std::vector<Conversation::Asked> Conversation::take_asked() {
 }
 
 void Conversation::answer(uint32_t number, region::Response&& response) {
+  if (response.behind) behind = response.behind;
+  if (nested_ != nullptr) {
+    note_nested_(response);
+    nested_->answer(number, std::move(response));
+    if (!nested_->done()) return;
+    nested_ = nullptr;
+    return asking_.resume();
+  }
+  const bool is_first_round = std::exchange(pause_, Pause::none) == Pause::none && questions_ == 1;
   if (!left_out.empty() && asked_[number].op == region::Op::keys) remove_left_out(asked_[number], response);
   if (region::reads_key(asked_[number].op)) bound(asked_[number], response);
-  if (counts_lookups && questions_ == 1) count_lookup(reply.lookups(database), asked_[number].op, response);
+  if (counts_lookups && is_first_round) count_lookup(reply.lookups(database), asked_[number].op, response);
   if (paging_ && ask_next_page(response)) return;
   answers_[number] = std::move(response);
   if (++answered_ < asked_.size()) return;
@@ -127,7 +144,7 @@ bool Conversation::try_hold(size_t bytes) {
       !room->is_half_full())
     return hold_.grow(bytes);
   // The command restarts as a transaction first, because a later restart would lose the reserve.
-  if (!is_buffered && !std::exchange(writes_portions, true)) return hold_.grow(bytes);
+  if (!is_buffered && !std::exchange(wants_isolation_, true)) return hold_.grow(bytes);
   reserve_ = room->try_take_reserve();
   if (!reserve_) return false;
   Hold moved(*reserve_);
@@ -177,7 +194,7 @@ bool Conversation::any_write_failed(const std::vector<region::Response>& respons
   const auto done = std::count_if(responses.begin(), responses.end(),
                                   [&](const auto& one) { return is_done(one) && one.number != 0; });
   const auto failed = std::find_if_not(responses.begin(), responses.end(), is_done);
-  if (failed == responses.end() || is_in_group || is_buffered || (done == 0 && !some_done_before))
+  if (failed == responses.end() || has_draft() || (done == 0 && !some_done_before))
     return any_failed(responses);
   const std::string partly = "done for " + std::to_string(done) + " of " + std::to_string(responses.size());
   return this->failed(

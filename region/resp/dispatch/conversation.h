@@ -73,31 +73,30 @@ class Conversation {
   Writer reply;
   // If true, each request names its own database. Otherwise the connection's database is used.
   bool names_databases = false;
-  bool asks_again = false;        // Later commands have to wait, despite Command::kOneStep.
-  bool may_restart = false;       // The driver may restart the command at its second round (way.h).
   bool may_split = false;         // The command goes on key by key, or in portions, if it exceeds one update.
   bool calls_each_group = false;  // See each_group.h.
   bool is_in_group = false;       // The command runs at a coordinator, as part of a transaction.
-  bool is_scripts_reply = false;  // A script wrote the reply, so even an error means that the command ran.
-  region::Who who;                // the command's user, or the node itself if it acts on the user's behalf
-  bool has_read = false;          // The command has requested a read.
-  bool writes = false;            // The command may write what it has read.
-  bool counts_lookups = false;    // The first round of reads counts as hits or misses.
+  bool is_part = false;           // The command runs at the port, as a step of a transaction or a fallback.
+  bool has_run = false;           // Even an error in the reply means that the command ran, as in a script.
+  bool has_lost_writes = false;   // A transaction has stopped, and its writes may not have taken effect.
+  bool is_patient = false;        // The requests may wait longer than others for their keys.
+  bool streams_reply = false;     // Parts of the reply leave whenever the task awaits its turn.
+  std::optional<Key> sole_group;  // Later commands on other groups have to wait for this command.
+  std::optional<region::Behind> behind;  // This is the lag that the latest response has reported.
+  region::Who who;              // the command's user, or the node itself if it acts on the user's behalf
+  bool has_read = false;        // The command has requested a read.
+  bool writes = false;          // The command may write what it has read.
+  bool counts_lookups = false;  // The first round of reads counts as hits or misses.
   EntryKind entry = EntryKind::none;
   WatchedKeys* watched = nullptr;  // the connection's watched keys; nullptr between MULTI and EXEC
   Session* session = nullptr;      // the connection's session; nullptr at a coordinator
   pubsub::Grant grant;             // where a script may publish
   // If true, the coroutine publishes its script's messages. Otherwise they stay in the reply, for EXEC.
   bool publishes = false;
-  bool awaits_turn = false;    // The next requests wait until all earlier commands are answered.
-  bool takes_turns = false;    // All requests after the first round await their turn.
-  bool starts_again = false;   // The request that awaits its turn must also precede all later commands.
   uint8_t database = 0;        // the connection's database
   bool is_buffered = false;    // The command runs at the port, but writes to the drafts of locked keys.
   bool is_cut_short = false;   // A limit has kept stream entries out of the reply, without an error.
   bool stores_result = false;  // The command writes what it reads to a key, so it has higher limits.
-  // The command needs several writes. Without a draft, the driver restarts it as a transaction if possible.
-  bool writes_portions = false;
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
   // A command that computes much adds its work here, so that its script or transaction pauses in time.
@@ -121,7 +120,7 @@ class Conversation {
     struct Awaiter {
       Conversation& c;
       bool await_ready() const { return c.asked_.empty(); }
-      void await_suspend(std::coroutine_handle<> asking) { c.suspend(asking); }
+      void await_suspend(std::coroutine_handle<> asking) { c.asking_ = asking; }
       std::vector<region::Response> await_resume() { return std::exchange(c.answers_, {}); }
     };
     begin(std::move(requests));
@@ -131,7 +130,7 @@ class Conversation {
     struct Awaiter {
       Conversation& c;
       bool await_ready() const { return false; }
-      void await_suspend(std::coroutine_handle<> asking) { c.suspend(asking); }
+      void await_suspend(std::coroutine_handle<> asking) { c.asking_ = asking; }
       region::Response await_resume() {
         region::Response answer = std::move(c.answers_.front());
         c.answers_.clear();
@@ -143,12 +142,50 @@ class Conversation {
     begin(std::move(one));
     return Awaiter{*this};
   }
-  // Suspends the command without a request. The driver resumes it by answering the number 0.
-  auto await_other_connection() {
+  // A task can also be suspended without a request. The driver resumes it by answering the number 0.
+  enum class Pause : uint8_t {
+    none,
+    turn,       // All earlier commands have to be answered, and the client has to read their replies.
+    attempt,    // This is a turn that the driver refuses after a failed write or an outage.
+    new_start,  // This is an attempt that the driver also refuses if later commands have begun.
+    tick,
+    isolation,
+    other_connection,
+  };
+  auto pause(Pause reason) {
     auto awaiter = ask({});
+    --questions_;
     sent_ = 1;
+    pause_ = reason;
     return awaiter;
   }
+  auto await_tick(Instant not_before = Instant{INT64_MIN}) {
+    resumes_at_ = not_before;
+    return pause(Pause::tick);
+  }
+  // Lets the driver serve the suspended `inner` until it is done. `note` sees each response first.
+  auto await_nested(Conversation& inner, std::function<void(const Response&)> note) {
+    struct Awaiter : std::suspend_always {
+      Conversation& c;
+      void await_suspend(std::coroutine_handle<> asking) { c.asking_ = asking; }
+    };
+    nested_ = &inner;
+    note_nested_ = std::move(note);
+    return Awaiter{{}, *this};
+  }
+
+  // A command that runs by itself starts again as a transaction if it asks a second time (way.h). These
+  // functions let a handler depart from that rule.
+  bool has_draft() const { return is_in_group || is_buffered; }
+  bool runs_by_itself() const { return !has_draft() && !is_part; }
+  void forgo_isolation() { forgoes_isolation_ = true; }
+  // The command needs several writes, so it starts again at its next request, whatever its row says.
+  void want_isolation(bool is_wanted = true) { wants_isolation_ = is_wanted; }
+  // Starts the command again at once. The task goes on only if that is impossible.
+  Task<> isolate();
+  // Makes later commands wait for a command with the flag Command::kOneStep, which will ask again.
+  void delay_pipeline(bool is_needed = true) { delays_pipeline_ |= is_needed; }
+
   // Asks for one page after the other. The answer has the values of all pages, or is the first failure. The
   // pages show one state if they are read inside a transaction (lone_command.h).
   auto ask_pages(Request&& first) {
@@ -186,7 +223,7 @@ class Conversation {
 
   // -- The driver's interface
   void run(Task<>&& task);
-  // Requests to send, each with its number.
+  // Requests to send, each with its number and its database.
   struct Asked {
     uint32_t number;
     region::Request request;
@@ -195,6 +232,13 @@ class Conversation {
   // Each number is answered once.
   void answer(uint32_t number, region::Response&& response);
   bool done() const { return task_->done(); }
+  // Returns the conversation that makes the present requests.
+  Conversation& active() { return nested_ != nullptr ? *nested_ : *this; }
+  Pause paused_for() const { return nested_ != nullptr ? nested_->pause_ : pause_; }
+  Instant resumes_at() const { return nested_ != nullptr ? nested_->resumes_at_ : resumes_at_; }
+  bool forgoes_isolation() const { return forgoes_isolation_; }
+  bool wants_isolation() const { return wants_isolation_; }
+  bool delays_pipeline() const { return delays_pipeline_; }
   Op op_of(uint32_t number) const { return asked_[number].op; }
   bool is_at_first_request() const { return questions_ == 1 && asked_.size() == 1; }
   bool is_past_first_question() const { return questions_ > 1; }
@@ -209,10 +253,6 @@ class Conversation {
   };
 
   void begin(std::vector<region::Request>&& requests);
-  void suspend(std::coroutine_handle<> asking) {
-    awaits_turn |= takes_turns && asking_;
-    asking_ = asking;
-  }
   bool ask_next_page(Response& page);
   // Replaces a response with an error if it exceeds the memory limits.
   void bound(const region::Request& request, region::Response& response);
@@ -231,6 +271,11 @@ class Conversation {
   size_t command_bytes_;              // the part of hold_ that is reserved for the command itself
   size_t kept_bytes_ = 0, kept_ = 0;  // the size of the kept responses, without and with overhead
   size_t answer_bytes_ = 0;           // the size of the kept responses plus those of the current round
+  Conversation* nested_ = nullptr;
+  std::function<void(const Response&)> note_nested_;
+  Instant resumes_at_;
+  Pause pause_ = Pause::none;
+  bool forgoes_isolation_ = false, wants_isolation_ = false, delays_pipeline_ = false;
   bool has_read_too_much_ = false, size_error_lacks_key_ = false;
 };
 

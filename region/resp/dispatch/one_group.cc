@@ -110,7 +110,7 @@ Task<> run_at_coordinator(Conversation& c, const Node& node) {
   c.who = user;
   if (!splits_after(c, response)) co_return write_last_reply(c, std::move(response));
   if (const Command& command = *find_command(c.words.front()); !command.has(Command::kEachKey)) {
-    c.may_restart = false;
+    c.is_part = true;
     co_await command.routine(c, node);
     co_return;
   }
@@ -175,7 +175,7 @@ Task<> run_checked(Conversation& c, const Node& node) {
   if (result == region::CheckResult::unchecked) co_return write_last_reply(c, std::move(response));
   const bool is_recorded = checks.kept_ms != 0 || result != region::CheckResult::ran;
   if (is_recorded) c.session->check_result = static_cast<uint8_t>(result);
-  c.is_scripts_reply = c.publishes && is_recorded;
+  c.has_run = c.publishes && is_recorded;
   response.values.resize(region::kCheckedReplyAt + 1);
   if (response.values.back().empty()) co_return c.reply.ok();  // The HTTP port words the error.
   std::vector<Request> publications;

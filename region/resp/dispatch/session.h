@@ -65,11 +65,12 @@ struct Session {
   region::Seat seat;     // counts this connection against its user's limit
   uint8_t r = 0, w = 0;  // 0 selects the topology's quorum; w may have region::kSloppy added
   uint8_t database = 0;
-  Replies replies = Replies::on;        // CLIENT REPLY sets this.
-  uint32_t timeout_ms = 0;              // If this is not 0, it replaces the timeouts of all requests.
-  bool has_run_despite_error = false;   // If the last reply is an error, its command may have had effects.
-  bool is_bulk = false;                 // After ATOLL.BULK ON, queue entries count as ordinary writes.
-  bool closing = false;                 // The connection closes once its output has been sent.
+  Replies replies = Replies::on;       // CLIENT REPLY sets this.
+  uint32_t timeout_ms = 0;             // If this is not 0, it replaces the timeouts of all requests.
+  bool has_run_despite_error = false;  // If the last reply is an error, its command may have had effects.
+  bool is_bulk = false;                // After ATOLL.BULK ON, queue entries count as ordinary writes.
+  bool forwarded = false;  // The connection commits a transaction that another node has forwarded.
+  bool closing = false;    // The connection closes once its output has been sent.
   std::unique_ptr<Transaction> queued;  // the commands queued since MULTI
   // A write from the HTTP port may have encoded region::WriteChecks, and then gets a region::CheckResult.
   Bytes write_checks;
@@ -90,6 +91,11 @@ struct Session {
   bool has_lost_history = false;  // The latest token is from before this region lost its disks.
   region::OnBehind on_behind = region::OnBehind::wait;
   std::optional<region::Behind> behind;  // the lag that the last response reported
+
+  void drop_transaction() {
+    queued.reset();
+    watched = {};
+  }
 };
 
 // A connection as CLIENT LIST shows it.

@@ -16,6 +16,7 @@ enum class Ability : uint8_t {
   bundled_pops,      // A pop may follow a push in one bundle, because coordinators protect blocked clients.
   two_phase_commit,  // Coordinators can prepare updates, so a transaction on several groups is atomic.
   wide_updates,      // All nodes know arg::IsWide and SettleAction::renew.
+  forwarded_transactions,  // All nodes know Op::forwarded_transaction.
 };
 
 // A port without an engine assumes the abilities that need only plain requests.

@@ -83,12 +83,20 @@ Task<> commit_in_turn(Conversation& c, const TransactionPlan& plan, const Step& 
                              .error());
     co_return;
   }
-  bool has_written = false;
+  bool has_written = false, has_locks = true;
   const std::vector<size_t> order = order_of_commits(plan, step);
   for (const size_t index : order) {
     LockedGroups::Participant& group = locked.participants[index];
-    Request request = locked.last_request(group);
-    Response response = co_await c.ask(std::move(request));
+    Response response =
+        co_await c.ask(has_locks ? locked.last_request(group) : locked.request_without_lock(group));
+    // A failover has ended this lock, and it is too late to begin again. The remaining groups then run as in
+    // version 0.6. Their locks end first, because a rival may have this group and wait for them.
+    if (has_locks && has_written && response.outcome == region::Outcome::rejected &&
+        response.code == Errc::busy && step.combining.empty()) {
+      has_locks = false;
+      co_await locked.release(c);
+      response = co_await c.ask(locked.request_without_lock(group));
+    }
     if (response.outcome == region::Outcome::done) {
       has_written = has_written || response.number != 0;
       locked.accept_last(group, std::move(response));

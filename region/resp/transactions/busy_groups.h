@@ -1,8 +1,8 @@
 #pragma once
-// Remembers for up to a second at which groups a node's transactions have met the locks of other
-// transactions. This is only a hint for LockedGroups, so any group may be forgotten.
+// Remembers a few groups for a short time. This is only a hint, so any group may be forgotten.
 
-#include <set>
+#include <algorithm>
+#include <map>
 
 #include "crdt/base/key.h"
 #include "crdt/base/time.h"
@@ -11,20 +11,28 @@ namespace atolldb::resp {
 
 class BusyGroups {
  public:
+  explicit BusyGroups(Duration lifetime) : lifetime_(lifetime) {}
+
   void add(KeyView group, Instant now) {
-    if (now >= until_) {
-      groups_.clear();
-      until_ = now + Duration::seconds(1);
+    auto at = until_.find(group);
+    if (at == until_.end()) {
+      // The oldest entry makes room, because a lasting meeting renews its entries all the time.
+      if (until_.size() == kGroupsMax)
+        until_.erase(std::ranges::min_element(until_, {}, [](const auto& entry) { return entry.second; }));
+      at = until_.emplace(group, now).first;
     }
-    if (groups_.size() < kGroupsMax) groups_.emplace(group);
+    at->second = now + lifetime_;
   }
-  bool contains(KeyView group, Instant now) const { return now < until_ && groups_.contains(group); }
+  bool contains(KeyView group, Instant now) const {
+    const auto at = until_.find(group);
+    return at != until_.end() && now < at->second;
+  }
 
  private:
   static constexpr size_t kGroupsMax = 64;
 
-  std::set<Key, KeyLess> groups_;
-  Instant until_{INT64_MIN};
+  Duration lifetime_;
+  std::map<Key, Instant, KeyLess> until_;
 };
 
 }  // namespace atolldb::resp

@@ -6,6 +6,7 @@
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/nested_command.h"
 #include "region/resp/older/commit_in_turn.h"
 #include "region/resp/protocol/script_digest.h"
 #include "region/resp/transactions/left_out.h"
@@ -24,6 +25,8 @@ constexpr const char* kChangedDuringFlush =
     "a watched key has changed while the transaction was flushing; its commands on keys have had no effect";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
+// A larger part of a reply waits until the client has read the earlier parts.
+constexpr size_t kReplyBytesOfTurn = 64U << 10;
 // A failover or a sync costs a commit across groups one of these attempts.
 constexpr int kCommitAttemptsMax = 8;
 // The requests of a commit across groups are small, and each further batch of them would wait for a commit.
@@ -52,32 +55,42 @@ bool may_pass_next_time(const LockedGroups& locked) {
 
 }  // namespace
 
-Execution::Execution(Session& session, const Node& node)
-    : Execution(std::move(session.queued), std::exchange(session.watched, {}), false,
-                node.cluster_has(Ability::transactions), {session}, node) {
-  session_ = &session;
-}
-
-Execution::Execution(std::shared_ptr<const Transaction> lone, const Conversation& c, const Node& node)
-    : Execution(std::move(lone), {}, true, true, {*c.session, c.reply.protocol(), c.database, c.who}, node) {}
-
-Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
-                     bool is_atomic, const Caller& caller, const Node& node)
+Execution::Execution(Kind kind, std::shared_ptr<const Transaction> transaction, const Conversation& c,
+                     const Node& node)
     : node_(node),
-      protocol_(caller.protocol),
-      is_atomic_(is_atomic),
+      kind_(kind),
+      session_(*c.session),
+      protocol_(kind == Kind::shared ? session_.protocol : c.reply.protocol()),
+      is_atomic_(!is_exec() || node.cluster_has(Ability::transactions)),
       transaction_(std::move(transaction)),
-      watched_(std::move(watched)),
-      plan_(transaction_->commands(), caller.database, watched_, node.placement, is_lone),
+      watched_(is_exec() ? std::exchange(session_.watched, {}) : WatchedKeys()),
+      plan_(transaction_->commands(), kind == Kind::shared ? session_.database : c.database, watched_,
+            node.placement, kind == Kind::lone || kind == Kind::blocked_move),
       replies_(transaction_->commands(), *node.room),
       messages_(transaction_->commands()),
-      grant_(grant_of(node, caller.who, caller.session)),
-      rights_(node.access->key_rights(caller.who)),
-      retries_commit_(!is_lone) {
-  if (plan_.scripts_to_probe(node).empty())
-    plan_steps();
-  else
-    steps_.push_back({.kind = Step::Kind::probe});
+      grant_(grant_of(node, kind == Kind::shared ? session_.who : c.who, session_)),
+      rights_(node.access->key_rights(kind == Kind::shared ? session_.who : c.who)),
+      needs_probes_(!plan_.scripts_to_probe(node).empty()) {
+  if (!needs_probes_) plan_steps();
+}
+
+// The rights to the keys have been checked, and the user may not send the requests of a commit.
+Task<> Execution::run(Conversation& c, Output& reply) {
+  const region::Who user = std::exchange(c.who, region::kNodeItself);
+  c.names_databases = true;
+  if (needs_probes_) {
+    co_await probe_scripts(c);
+    end_step();
+  }
+  while (!steps_.empty()) {
+    co_await begin_step(c);
+    end_step();
+    co_await write_replies(c, reply);
+  }
+  if (!messages_.empty()) co_await publish_messages(c);
+  if (!is_written_) co_await write_replies(c, reply);
+  c.who = user;
+  c.names_databases = false;
 }
 
 // Coordinators of version 0.4 keep no drafts open, so the groups run one after the other there.
@@ -102,33 +115,6 @@ void Execution::plan_steps() {
   messages_.take();
 }
 
-Task<> Execution::run_within(Conversation& c, const Node& node, std::optional<KeyView> woken_for,
-                             Output& reply) {
-  Writer writer(reply, c.reply.protocol(), *node.statistics);
-  const std::vector<BytesView> words(c.words.begin(), c.words.end());
-  auto transaction = std::make_shared<Transaction>(*node.room);
-  if (transaction->queue(*find_command(words.front()), words))
-    co_return writer.error(Failure(ErrorCode::busy, kNoRoomForCommands));
-  Execution execution(std::move(transaction), c, node);
-  execution.woken_for_ = woken_for;
-  execution.retries_commit_ = true;
-  execution.may_share_ = false;
-  co_await execution.run_steps(c, reply);
-  if (execution.has_failed_without_effect()) writer.error(execution.error());
-}
-
-// The rights to the keys have been checked, and the user may not send the requests of a commit.
-Task<> Execution::run_steps(Conversation& c, Output& reply) {
-  const region::Who user = std::exchange(c.who, region::kNodeItself);
-  while (!write_next(reply)) {
-    begin_step(true);
-    co_await routine(c);
-    end_step({}, false, {});
-  }
-  c.who = user;
-  c.names_databases = false;
-}
-
 // -- Steps
 
 // Further replies are fetched only when they are next to be sent, so a slow reader costs this node no memory.
@@ -142,56 +128,58 @@ bool Execution::replies_must_wait(const GroupCommands& group) const {
          (!has_head_ || group.pieces.empty() || group.pieces.front().command != replies_.written());
 }
 
-bool Execution::can_begin() const {
-  return !is_running_ && (is_fetch_due() || !steps_.empty() || !messages_.empty());
-}
-
-const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
-  if (is_fetch_due()) steps_.push_front({.kind = Step::Kind::fetch});
-  if (steps_.empty()) steps_.push_back({.kind = Step::Kind::publish});
+// Returns the task of the next step.
+Task<> Execution::begin_step(Conversation& c) {
   running_ = std::move(steps_.front());
   steps_.pop_front();
-  is_running_ = true;
-  if (running_.is_early && !before_early_steps_) before_early_steps_.emplace(*session_);
-  if (running_.kind != Step::Kind::command) return nullptr;
-  if (session_ != nullptr && !settings_at_exec_ && changes_settings(plan_.commands()[running_.command]))
-    settings_at_exec_.emplace(*session_);
-  if (running_.groups.empty() || !(needs_coroutine || replies_must_wait(running_.groups.front())))
-    return &transaction_->commands()[running_.command];
-  running_.kind = Step::Kind::group;
-  return nullptr;
-}
-
-Task<> Execution::routine(Conversation& conversation) {
-  conversation.names_databases = true;
-  if (running_.kind == Step::Kind::probe) return probe_scripts(conversation);
-  if (running_.kind == Step::Kind::fetch) return fetch_replies(conversation);
-  if (running_.kind == Step::Kind::publish) return publish_messages(conversation);
-  Task<> commit = running_.kind == Step::Kind::trial   ? run_trial(conversation)
-                  : running_.kind == Step::Kind::group ? run_group(conversation)
-                                                       : run_groups(conversation);
-  if (running_.settings.empty()) return commit;
-  const Consistency initial = before_early_steps_.value_or(Consistency(*conversation.session));
-  return with_strictest_settings(conversation, node_, plan_, running_, initial, std::move(commit));
-}
-
-// ATOLL.CONFLICTS may precede the check of the watched keys, so it must not rule out the null reply.
-void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& check) {
+  if (running_.is_early && !before_early_steps_) before_early_steps_.emplace(session_);
   if (running_.kind == Step::Kind::command) {
-    const QueuedCommand& queued = transaction_->commands()[running_.command];
-    const bool changes = may_change_something(*queued.command) &&
-                         (watched_.tokens.empty() || has_checked_watches_ || flushes_keys(queued));
-    if (is_config_set(queued) && reply.outcome().code != ErrorCode::none)
-      stop(Failure(reply));
-    else
-      note_reply(reply, changes, check, of_script);
-    if (of_script) messages_.take_from_script(running_.command, reply);
-    if (running_.spares_later_scripts) cache_scripts_behind(running_.command);
-    replies_.set({running_.command}, std::move(reply));
+    if (is_exec() && !settings_at_exec_ && changes_settings(plan_.commands()[running_.command]))
+      settings_at_exec_.emplace(session_);
+    if (running_.groups.empty() || (kind_ == Kind::exec && !replies_must_wait(running_.groups.front())))
+      return run_command(c);
+    running_.kind = Step::Kind::group;
   }
+  Task<> commit = running_.kind == Step::Kind::trial   ? run_trial(c)
+                  : running_.kind == Step::Kind::group ? run_group(c)
+                                                       : run_groups(c);
+  if (running_.settings.empty()) return commit;
+  const Consistency initial = before_early_steps_.value_or(Consistency(session_));
+  return with_strictest_settings(c, node_, plan_, running_, initial, std::move(commit));
+}
+
+// EXEC has checked the rights to all named keys. These rights last until EXEC ends, even if the user is
+// removed. Commands that list keys by themselves still show only the keys that the user may currently read.
+//
+// ATOLL.CONFLICTS may precede the check of the watched keys, so it must not rule out the null reply.
+Task<> Execution::run_command(Conversation& c) {
+  const QueuedCommand& queued = transaction_->commands()[running_.command];
+  const Command& command = *queued.command;
+  const Instant began = node_.statistics->now();
+  const bool is_checked = !looks_at_all_keys(command) || command.has(Command::kAllKeys);
+  node_.statistics->begin(command.number);
+  NestedReply ran;
+  if (command.has(Command::kIsolated))
+    Writer(ran.reply, protocol_, *node_.statistics).error(needs_transaction(command));
+  else
+    ran = co_await run_nested(c, node_, queued,
+                              {session_.protocol, session_.database,
+                               is_checked ? region::kNodeItself : session_.who, running_.left_out, &grant_});
+  node_.statistics->end(command.number, began);
+  const bool changes = may_change_something(command) &&
+                       (watched_.tokens.empty() || has_checked_watches_ || flushes_keys(queued));
+  if (is_config_set(queued) && ran.reply.outcome().code != ErrorCode::none)
+    stop(Failure(ran.reply));
+  else
+    note_reply(ran.reply, changes, ran.check, ran.is_of_script);
+  if (ran.is_of_script) messages_.take_from_script(running_.command, ran.reply);
+  if (running_.spares_later_scripts) cache_scripts_behind(running_.command);
+  replies_.set({running_.command}, std::move(ran.reply));
+}
+
+void Execution::end_step() {
   if (running_.checks_watches) has_checked_watches_ = std::ranges::none_of(steps_, &Step::checks_watches);
-  if (watch_failed_ && settings_at_exec_) std::exchange(settings_at_exec_, {})->apply_to(*session_);
-  is_running_ = false;
+  if (watch_failed_ && settings_at_exec_) std::exchange(settings_at_exec_, {})->apply_to(session_);
   if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
   if (!watch_failed_ && !is_stopped()) return;
   if (!std::exchange(has_skipped_, true)) skip_steps();
@@ -251,7 +239,7 @@ void Execution::skip_steps() {
 
 // Publishes the queued messages. Only PUBLISH reports a failure, because a script already has its reply.
 Task<> Execution::publish_messages(Conversation& c) {
-  TransactionMessages::Batch batch = messages_.take(c.session);
+  TransactionMessages::Batch batch = messages_.take(&session_);
   std::vector<region::Response> responses = co_await c.ask_all(std::move(batch.requests));
   for (const auto& [command, request] : batch.commands) {
     node_.statistics->begin(transaction_->commands()[command].command->number);
@@ -265,8 +253,23 @@ Task<> Execution::publish_messages(Conversation& c) {
 
 // -- The reply
 
+// Writes the known part of the reply. A client that does not read stalls its EXEC here, where it has no
+// locks.
+Task<> Execution::write_replies(Conversation& c, Output& output) {
+  while (true) {
+    const bool has_written = write_next(output);
+    if (is_written_) co_return;
+    if (has_written && output.size() < kReplyBytesOfTurn) continue;
+    if (is_exec()) co_await c.pause(Conversation::Pause::turn);
+    if (has_written) continue;
+    if (!is_fetch_due()) co_return;
+    co_await fetch_replies(c);
+    end_step();
+  }
+}
+
+// Returns false if the next part of the reply is not known yet.
 bool Execution::write_next(Output& output) {
-  if (is_written_) return false;
   if (plan_.is_lone()) return write_lone_reply(output);
   if (!has_head_) return has_head_ = write_head(output);
   const size_t left = transaction_->commands().size() - replies_.written();
@@ -309,7 +312,7 @@ Task<> Execution::run_group(Conversation& c) {
   GroupReplies replies(call_of_group(plan_, group, name_), group, plan_, *node_.statistics, replies_,
                        messages_);
   region::Request request = replies.next_request();
-  region::arg::Resp3::set(request, running_.protocol.value_or(c.reply.protocol()) == Protocol::resp3);
+  region::arg::Resp3::set(request, running_.protocol.value_or(present_protocol()) == Protocol::resp3);
   set_flag(request, TransactionFlag::replies_later, replies_must_wait(group));
   const bool goes_on = running_.part == Step::Part::update;
   request.passes_holds = running_.part == Step::Part::sibling_reads;
@@ -390,8 +393,9 @@ Task<> Execution::fetch_replies(Conversation& c) {
 // Leaves the last attempt in `locked`. An attempt for which `may_commit` returns false fails without an
 // effect.
 Task<> Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
-                                bool (*may_commit)(const LockedGroups&)) {
-  const LockedGroups::Context context{plan_, node_, grant_, rights_, c.reply.protocol(), woken_for_};
+                                CommitCheck may_commit) {
+  const LockedGroups::Context context{
+      plan_, node_, grant_, rights_, present_protocol(), woken_for_, session_.forwarded};
   c.asked_at_once = kCommitRequestsAtOnce;
   c.renewals = [&locked] { return locked->renewals(); };
   bool keeps_groups_apart = false;
@@ -409,7 +413,8 @@ Task<> Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& lo
     co_await locked->release(c);
     if (may_commit == nullptr && locked->has_joined_too_much())
       keeps_groups_apart = true;
-    else if (!may_pass_next_time(*locked) || !retries_commit_ || attempt >= kCommitAttemptsMax)
+    else if (!may_pass_next_time(*locked) || kind_ == Kind::lone || session_.forwarded ||
+             attempt >= kCommitAttemptsMax)
       break;
   }
   c.renewals = nullptr;

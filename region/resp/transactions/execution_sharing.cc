@@ -1,11 +1,12 @@
 // The part of Execution that commits several groups together with the transactions of other connections
-// (shared_commits.h).
+// (shared_commits.h) and of other nodes (forwarded_commits.h).
 
 #include <algorithm>
 #include <utility>
 
 #include "crdt/base/canary.h"
 #include "region/resp/transactions/execution.h"
+#include "region/resp/transactions/forwarded_commits.h"
 
 namespace atolldb::resp {
 
@@ -45,22 +46,45 @@ bool has_small_replies(const LockedGroups& locked) {
 
 Task<> Execution::run_groups(Conversation& c) {
   const std::shared_ptr<SharedCommits> commits = node_.shared_commits;
-  std::optional<SharedCommits::Ticket> ticket;
-  if (commits && may_share_ && node_.cluster_has(Ability::two_phase_commit))
-    if (auto member = SharedCommits::try_make_member(plan_, running_, transaction_, *c.session, node_))
-      ticket.emplace(*commits, std::move(*member), *node_.statistics);
-  if (ticket && ticket->waits()) co_await c.await_other_connection();
-  if (ticket && !ticket->member().riders.empty()) {
-    co_await lead_commit(c, ticket->member());
-    if (std::ranges::any_of(ticket->member().members, lacks_answer)) ticket->dismiss();
-    if (ticket->member().state != Member::State::answered) ticket.reset();
+  std::optional<Member> member;
+  if (commits && kind_ != Kind::blocked_move && node_.cluster_has(Ability::two_phase_commit))
+    member = SharedCommits::try_make_member(plan_, running_, transaction_, session_, node_);
+  if (const auto key = member ? busy_key_of(*member, running_, node_) : std::nullopt) {
+    co_await forward_commit(c, node_, plan_, *member, *key);
+    if (member->state == Member::State::answered) co_return take_shared_replies(*member);
   }
-  if (ticket && ticket->member().state == Member::State::answered)
-    co_return take_shared_replies(ticket->member(), *c.session);
+  std::optional<SharedCommits::Ticket> ticket;
+  if (member) {
+    co_await share_commit(c, ticket.emplace(*commits, std::move(*member), *node_.statistics));
+    if (ticket->member().state == Member::State::answered) co_return take_shared_replies(ticket->member());
+    if (!ticket->member().riders.empty()) ticket.reset();
+  }
   std::optional<LockedGroups> locked;
   co_await commit_groups(c, locked, !plan_.is_lone());
   if (ticket && locked->failure) ticket->dismiss();
   end_groups(*locked);
+}
+
+Task<Response> Execution::run_forwarded(Conversation& c, const Request& forwarded) {
+  std::optional<Member> member;
+  if (steps_.size() == 1 && steps_.front().kind == Step::Kind::groups)
+    member = SharedCommits::try_make_member(plan_, steps_.front(), transaction_, session_, node_);
+  if (!member || !forwarded.id) co_return Response();
+  member->settings.busy_key = forwarded.key;
+  member->id = *forwarded.id;
+  const SharedCommits::Ticket ticket(*node_.shared_commits, std::move(*member), *node_.statistics);
+  co_await share_commit(c, ticket);
+  co_return response_to_forwarded(ticket.member(), node_);
+}
+
+// Waits for the member's turn, and leads the commit if that is its part. A leader without riders commits by
+// itself afterwards, unless it needs a receipt.
+Task<> Execution::share_commit(Conversation& c, const SharedCommits::Ticket& ticket) {
+  if (ticket.waits()) co_await c.pause(Conversation::Pause::other_connection);
+  const Member& member = ticket.member();
+  if (member.members.size() <= (session_.forwarded ? 0 : 1)) co_return;
+  co_await lead_commit(c, member);
+  if (std::ranges::any_of(member.members, lacks_answer)) ticket.dismiss();
 }
 
 // Answers nobody if the commit has failed without an effect, because one member may be the cause. A member
@@ -68,21 +92,28 @@ Task<> Execution::run_groups(Conversation& c) {
 Task<> Execution::lead_commit(Conversation& c, const Member& leader) {
   std::shared_ptr<const Transaction> joined = join_commands(leader.members, *node_.room);
   if (!joined) co_return;
-  Execution shared(std::move(joined), {}, false, true, {*c.session}, node_);
+  Execution shared(Kind::shared, std::move(joined), c, node_);
   if (shared.steps_.size() != 1 || shared.steps_.front().kind != Step::Kind::groups) co_return;
-  shared.begin_step();
+  shared.running_ = std::move(shared.steps_.front());
+  shared.steps_.clear();
   std::optional<LockedGroups> locked;
-  co_await shared.commit_groups(c, locked, !plan_.is_lone(), has_small_replies);
+  co_await shared.commit_groups(c, locked, !plan_.is_lone() && !session_.forwarded, [&](LockedGroups& all) {
+    return has_small_replies(all) &&
+           (!session_.forwarded || try_add_receipts(all, shared.plan_, leader, node_));
+  });
   if (locked->failure &&
       (locked->failure->outcome == region::Outcome::rejected || canary("riders_repeat_unknown_commit")))
     co_return;
-  shared.end_groups(*locked);
+  if (!session_.forwarded)
+    shared.end_groups(*locked);
+  else if (locked->failure)
+    shared.stop(Failure(*locked->failure));
   while (!shared.incomplete_.empty()) co_await shared.fetch_replies(c);
   for (Member* member : leader.members) {
-    member->replies.resize(member->commands.size());
+    if (!session_.forwarded) member->replies.resize(member->commands.size());
     for (Output& reply : member->replies) shared.replies_.write_next(reply);
     member->failure = shared.stopped_by_;
-    member->seen = c.session->seen;
+    member->seen = session_.seen;
     if (member->state == Member::State::gone || (shared.is_stopped() && !has_writes(*member))) continue;
     member->state = Member::State::answered;
     if (locked->failure) member->cause = *locked->failure;
@@ -91,15 +122,15 @@ Task<> Execution::lead_commit(Conversation& c, const Member& leader) {
 
 // The session notes what it would have noted from its own requests, so that WAIT and its token cover the
 // commit.
-void Execution::take_shared_replies(Member& member, Session& session) {
-  region::join(session.seen, member.seen);
+void Execution::take_shared_replies(Member& member) {
+  region::join(session_.seen, member.seen);
   if (has_writes(member))
     for (const GroupCommands& group : running_.groups)
-      session.written.add(node_.placement.partition_of_key(group.key), node_.placement.partitions);
+      session_.written.add(node_.placement.partition_of_key(group.key), node_.placement.partitions);
   for (size_t i = 0; i < member.commands.size(); ++i)
     replies_.set({member.commands[i]}, std::move(member.replies[i]));
   stop(member.failure);
-  note_done(true);
+  if (!member.has_no_effect) note_done(true);
 }
 
 }  // namespace atolldb::resp

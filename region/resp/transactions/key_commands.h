@@ -53,6 +53,7 @@ class KeyCommands final : public region::TransactionCommands {
   size_t held_bytes() const override { return node_.room->bytes(); }
   uint64_t take_steps() override { return std::exchange(steps_, 0); }
   std::vector<Bytes> take_replies() override { return std::move(replies_); }
+  std::vector<Bytes> copy_replies() const override { return replies_; }
   std::vector<Bytes> end_part() override;
   bool is_independent() const override;
   std::optional<size_t> expect_provisional() override;

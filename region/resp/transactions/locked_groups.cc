@@ -85,6 +85,7 @@ LockedGroups::LockedGroups(const Context& context, const Step& step, Prng& rando
       step_(step),
       has_two_phases_(context.node.cluster_has(Ability::two_phase_commit)),
       joins_groups_(has_wide_updates(context) && !keeps_groups_apart),
+      keeps_groups_apart_(keeps_groups_apart),
       members_(context.plan, step, joins_groups_, context.woken_for),
       id_(new_transaction_id(random)),
       extra_lease_ms_(has_two_phases_ ? extra_lease_ms_for(members_.all().size()) : 0),
@@ -170,10 +171,12 @@ Task<> LockedGroups::lock_all(Conversation& c) {
       participant.is_tried = false;
     size_t busy = end;
     for (size_t i = unlocks; i < responses.size(); ++i)
-      if (const size_t at = next + i - unlocks; !waits && is_rejected_as_busy(responses[i]))
+      if (const size_t at = next + i - unlocks; !waits && is_rejected_as_busy(responses[i])) {
+        if (busy == end || is_small()) note_busy(participants[at]);
         busy = std::min(busy, at);
-      else
+      } else {
         accept_part(participants[at], responses[i]);
+      }
     for (size_t at = busy; at < end && !has_failed(); ++at) {
       if (participants[at].is_locked)
         requests.push_back(request_to_unlock(participants[at], region::SettleAction::unlock));
@@ -181,7 +184,7 @@ Task<> LockedGroups::lock_all(Conversation& c) {
     }
     // A round tries at most twice as many locks as the previous round has kept, which bounds the wasted work.
     tried = std::max(waits ? tried : 2 * (busy - next), kTriedLocksMin);
-    if (busy < end) note_busy(participants[awaited = busy]);
+    if (busy < end) awaited = busy;
     next = busy;
   }
 }
@@ -197,10 +200,18 @@ size_t LockedGroups::first_recently_busy() const {
 }
 
 void LockedGroups::note_busy(const Participant& participant) const {
-  if (SharedCommits* commits = context_.node.shared_commits.get())
-    commits->busy_groups.add(context_.plan.group_of(participant.commands->key),
-                             context_.node.statistics->now());
+  SharedCommits* const commits = context_.node.shared_commits.get();
+  if (commits == nullptr) return;
+  const auto note = [&, now = context_.node.statistics->now()](const GroupCommands* group) {
+    commits->busy_groups.add(context_.plan.group_of(group->key), now);
+    if (is_small()) commits->meeting_groups.add(context_.plan.group_of(group->key), now);
+  };
+  note(participant.commands);
+  if (is_small()) std::ranges::for_each(participant.groups, note);
 }
+
+// The many groups of a large transaction would push all others out of the node's memory of busy groups.
+bool LockedGroups::is_small() const { return step_.groups.size() <= SharedCommits::kMemberGroupsMax; }
 
 // -- Commands that combine keys
 
@@ -253,8 +264,7 @@ std::vector<LockedGroups::Carrier> LockedGroups::next_round(std::span<Combining>
   std::vector<Carrier> round;
   for (Combining& command : commands)
     for (Conversation::Asked& one : command.run.next_requests()) {
-      const std::optional<size_t> index = members_.index_of(one.request.key);
-      Participant* const participant = index ? &participants[*index] : nullptr;
+      Participant* const participant = participant_of(one.request.key);
       ensure(participant != nullptr || region::is_read(one.request.op),
              "a combining command writes only its groups");
       const auto shared =
@@ -342,7 +352,7 @@ Request LockedGroups::next_part(Participant& participant, uint32_t before,
     call.add(one.request);
   }
   participant.extra_ms += call.extra_ms;
-  Request part = request_for(participant, std::move(call));
+  Request part = request_for(participant, std::move(call), {.shows_replies = context_.shows_replies});
   set_flag(part, TransactionFlag::uncommitted);
   set_flag(part, TransactionFlag::stays_open);
   participant.parts += part.value.empty() ? 0 : 1;
@@ -373,6 +383,15 @@ Request LockedGroups::last_request(Participant& participant, const region::Commi
   reply_bytes_ += participant.lock.reply_bytes;
   participant.may_be_prepared = step.role == region::CommitRole::prepare;
   return last;
+}
+
+Request LockedGroups::request_without_lock(const Participant& participant) const {
+  const GroupCommands& group = *participant.commands;
+  Request request = call_of_group(context_.plan, group, {}).next_request();
+  region::arg::Resp3::set(request, protocol_ == Protocol::resp3);
+  open_to_group(request, context_.plan, group, context_.rights);
+  add_scripts(request, context_.plan, group.pieces, context_.node, context_.grant);
+  return request;
 }
 
 // At an older coordinator, an empty request without the flag `continues` ends the lock.
@@ -409,8 +428,11 @@ Request LockedGroups::renewal_of(const Participant& participant) const {
 std::vector<Request> LockedGroups::renewals() {
   const Instant now = context_.node.statistics->now();
   const bool is_unordered = !joins_groups_ && has_wide_updates(context_);
+  // A transaction that began before the upgrade ended gives way at once, because it will begin again in
+  // order.
+  const Duration wait_max = keeps_groups_apart_ ? kUnorderedWaitMax : Duration();
   if ((renews_until_ && now > *renews_until_) ||
-      (is_unordered && waits_since_ && now - *waits_since_ > kUnorderedWaitMax))
+      (is_unordered && waits_since_ && now - *waits_since_ > wait_max))
     return {};
   const bool renews_by_id = context_.node.cluster_has(Ability::wide_updates);
   std::vector<Request> requests;
@@ -470,7 +492,7 @@ bool LockedGroups::accept_reply(uint32_t command, Conversation& ended, const Ref
   if (ended.is_cut_short && std::ranges::any_of(std::span(plan.commands()).subspan(command), destroys))
     refusal = {Errc::too_large, kWriteAfterShortRead};
   const Command& row = *plan.commands()[command].command;
-  if (refusal && (!plan.is_lone() || ended.writes_portions || refusal->code == Errc::busy ||
+  if (refusal && (!plan.is_lone() || ended.wants_isolation() || refusal->code == Errc::busy ||
                   row.has(Command::kIsolated) || !stores_combination(row) || row.has(Command::kMoves)))
     return fail(region::rejected(*refusal));
   combined_replies.emplace_back(command, std::move(ended.output));

@@ -37,6 +37,7 @@ class LockedGroups {
     const Bytes& rights;
     Protocol protocol;
     std::optional<KeyView> woken_for;  // A blocked client has been woken for the items of this key.
+    bool shows_replies;                // Each participant's `lock` gets the replies before the commit.
   };
   struct Participant : Participants::Members {
     size_t sent = 0;      // This many of the pieces (commands) are sent or skipped.
@@ -57,7 +58,11 @@ class LockedGroups {
   Task<> run(Conversation& c, bool counts_commands);
   // Returns the request that ends the participant's lock, and that gets the commands' replies.
   Request last_request(Participant& participant, const region::CommitStep& step = {});
-  // Takes the response to that request. Returns false, and records why, unless the request has succeeded.
+  // Returns a request that runs and commits all commands of the participant anew. Requires: the step has no
+  // combining command, and the participant is one group.
+  Request request_without_lock(const Participant& participant) const;
+  // Takes the response to one of those two requests. Returns false, and records why, unless the request has
+  // succeeded.
   bool accept_last(Participant& participant, Response&& response);
   // Ends the remaining locks, and drops the prepared updates unless the transaction may have committed.
   Task<> release(Conversation& c);
@@ -66,9 +71,17 @@ class LockedGroups {
   bool has_failed() const { return failure || has_failed_watch; }
   // Returns whether the attempt has exceeded a limit that its groups might not exceed separately.
   bool has_joined_too_much() const;
+  // Returns nullptr if no participant has the key's group.
+  Participant* participant_of(KeyView key) {
+    const std::optional<size_t> index = members_.index_of(key);
+    return index ? &participants[*index] : nullptr;
+  }
 
   std::vector<Participant> participants;
   Participant* first_awaited = nullptr;  // Other transactions are probably waiting for this lock.
+  // The decision carries these receipts. `first_awaited` then has the busy key, and has to decide.
+  Key busy_key;
+  std::vector<region::CarriedReceipt> receipts;
   std::optional<Response> failure;
   const Participant* failed_participant = nullptr;  // If this is set, `failure` applies to no other.
   bool has_failed_watch = false;
@@ -80,6 +93,7 @@ class LockedGroups {
 
   Task<> lock_all(Conversation& c);
   size_t first_recently_busy() const;
+  bool is_small() const;
   void note_busy(const Participant& participant) const;
   Task<> run_before(Conversation& c, uint32_t end);
   Task<> run_combining(Conversation& c, std::span<const uint32_t> indexes, bool counts_commands);
@@ -98,7 +112,7 @@ class LockedGroups {
   const Context context_;
   const Step& step_;
   const bool has_two_phases_;
-  const bool joins_groups_;
+  const bool joins_groups_, keeps_groups_apart_;
   const Participants members_;
   const Bytes id_;
   const uint32_t extra_lease_ms_;

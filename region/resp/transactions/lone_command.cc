@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "region/resp/dispatch/nested_command.h"
 #include "region/resp/transactions/execution.h"
 
 namespace atolldb::resp {
@@ -22,56 +23,59 @@ bool may_fall_back(const Execution& failed, const QueuedCommand& queued) {
          !queued.command->has(Command::kIsolated | Command::kOneGroup, queued.views());
 }
 
+bool is_error_of_region(ErrorCode code) {
+  using enum ErrorCode;
+  return std::ranges::contains(std::array{busy, full, unavailable, behind, timeout, unknown}, code);
+}
+
 }  // namespace
 
-// A session that may wait for another region keeps the usual timeout, so that it learns of the lag in time.
-void make_patient(region::Request& request, const Session& session) {
-  if (!region::is_transaction(request.op)) return;
-  set_flag(request, region::TransactionFlag::yields);
-  // A commit across groups keeps its other locks while it waits for a lost request.
-  if (region::arg::HasCommitStep::of(request)) return;
-  if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
+std::shared_ptr<const Transaction> transaction_of(const Command& command, const std::vector<BytesView>& words,
+                                                  Room& room) {
+  auto transaction = std::make_shared<Transaction>(room);
+  return transaction->queue(command, words) ? nullptr : std::move(transaction);
 }
 
-LoneCommand::LoneCommand(const Command& command, const std::vector<BytesView>& words, Room& room)
-    : transaction_(std::make_shared<Transaction>(room)) {
-  if (transaction_->queue(command, words)) transaction_.reset();
-}
-
-Task<> LoneCommand::run(Conversation& c, const Node& node) {
-  if (!transaction_) {
-    is_stopped_ = true;
-    co_return c.reply.error(Failure(ErrorCode::busy, kNoRoomForCommands));
+Task<> run_lone(Conversation& c, const Node& node, std::shared_ptr<const Transaction> lone) {
+  c.is_patient = true;
+  bool is_atomic = true;
+  for (int attempt = 1;; ++attempt) {
+    const Response turn = co_await c.pause(Conversation::Pause::attempt);
+    c.has_lost_writes = c.writes;
+    if (c.failed(turn)) co_return;
+    if (!lone) co_return c.reply.error(Failure(ErrorCode::busy, kNoRoomForCommands));
+    const QueuedCommand& queued = lone->commands().front();
+    const bool is_last = attempt >= kLoneAttemptsMax;
+    if (is_atomic) {
+      Execution execution(Execution::Kind::lone, lone, c, node);
+      is_atomic = !execution.has_no_group();
+      if (!is_atomic) continue;
+      co_await execution.run(c, c.output);
+      c.has_lost_writes = execution.has_lost_writes();
+      if (!execution.has_failed_without_effect()) co_return;
+      is_atomic = !may_fall_back(execution, queued);
+      if (!is_atomic) continue;
+      if (execution.error().code != ErrorCode::busy || is_last) co_return c.reply.error(execution.error());
+    } else {
+      // The rights to the keys have been checked.
+      NestedReply ran =
+          co_await run_nested(c, node, queued, {c.reply.protocol(), c.database, region::kNodeItself});
+      const ErrorCode code = ran.reply.outcome().code;
+      c.has_lost_writes = c.writes && is_error_of_region(code);
+      if (code != ErrorCode::busy || is_last) co_return c.output.append(std::move(ran.reply));
+    }
+    if (attempt > 1) co_await c.await_tick();
   }
-  Execution execution(transaction_, c, node);
-  falls_back_ = execution.has_no_group();
-  if (falls_back_) co_return;
-  co_await execution.run_steps(c, c.output);
-  is_stopped_ = execution.is_stopped();
-  if (!execution.has_failed_without_effect()) co_return;
-  failure_ = execution.error();
-  falls_back_ = may_fall_back(execution, transaction_->commands().front());
 }
 
-bool LoneCommand::prepare_next_attempt(Conversation& c) {
-  const Failure failure = std::exchange(failure_, {});
-  const ErrorCode code = is_atomic_ ? failure.code : c.output.outcome().code;
-  if (std::exchange(falls_back_, false)) {
-    is_atomic_ = false;
-  } else if (code == ErrorCode::busy && attempt_ < kLoneAttemptsMax) {
-    awaits_tick_ = attempt_ > 1;
-  } else {
-    if (failure.code != ErrorCode::none) c.reply.error(failure);
-    return false;
-  }
-  ++attempt_;
-  return true;
-}
-
-bool LoneCommand::has_lost_writes(const Conversation& c) const {
-  using enum ErrorCode;
-  constexpr std::array kOfRegion{busy, full, unavailable, behind, timeout, unknown};
-  return c.writes && (is_atomic_ ? is_stopped_ : std::ranges::count(kOfRegion, c.output.outcome().code) > 0);
+Task<> try_blocked_move(Conversation& c, const Node& node, std::optional<KeyView> woken_for, Output& reply) {
+  Writer writer(reply, c.reply.protocol(), *node.statistics);
+  auto move = transaction_of(*find_command(c.words.front()), {c.words.begin(), c.words.end()}, *node.room);
+  if (!move) co_return writer.error(Failure(ErrorCode::busy, kNoRoomForCommands));
+  Execution execution(Execution::Kind::blocked_move, std::move(move), c, node);
+  execution.note_woken_for(woken_for);
+  co_await execution.run(c, reply);
+  if (execution.has_failed_without_effect()) writer.error(execution.error());
 }
 
 }  // namespace atolldb::resp

@@ -13,18 +13,21 @@ namespace {
 using Member = SharedCommits::Member;
 using State = Member::State;
 
-// A larger transaction gains little by sharing, and would delay the small ones.
-constexpr size_t kMemberGroupsMax = 64, kMemberBytesMax = 256U << 10;
+constexpr size_t kMemberBytesMax = 256U << 10;
 constexpr size_t kMembersMax = 256, kCommitBytesMax = 2U << 20;
 // A commit gathers for at most this fraction of the previous commit's time.
 constexpr int64_t kGatheringsInCommit = 3;
 constexpr Duration kGatheringMax = Duration::millis(20);
+// The clients of other nodes need a round trip to return, and a commit takes two or three round trips.
+constexpr int64_t kForwardedGatheringPercent = 60;
+constexpr Duration kForwardedGatheringMax = Duration::millis(300);
 // Gathering would gain little if the followers outnumber the answered transactions by more than this factor.
 constexpr size_t kFollowersOfMemberMax = 16;
 constexpr const char* kLeaderHasGone = "the connection that committed this transaction has been closed";
 
 // The requests of these sessions carry something of their own, or their replies wait for something.
 bool needs_own_requests(const Session& session, const Node& node) {
+  if (session.forwarded) return false;
   return session.id == 0 || session.tracking || session.continued || session.timeout_ms != 0 ||
          session.regions > 1 || node.access->regions_of(session.who) > 1;
 }
@@ -180,8 +183,12 @@ void SharedCommits::end_commit(const std::shared_ptr<Member>& leader, Instant no
   if (!is_busy || leader->followers.size() > kFollowersOfMemberMax * leader->members.size())
     return lead_next(*leader, now);
   leader->awaited_arrivals = leader->members.size();
-  gatherings_.emplace(now + std::min(Duration{(now - leader->began).ns / kGatheringsInCommit}, kGatheringMax),
-                      leader);
+  const int64_t commit_ns = (now - leader->began).ns;
+  const Duration time =
+      leader->settings.busy_key
+          ? std::min(Duration{commit_ns * kForwardedGatheringPercent / 100}, kForwardedGatheringMax)
+          : std::min(Duration{commit_ns / kGatheringsInCommit}, kGatheringMax);
+  gatherings_.emplace(now + time, leader);
 }
 
 void SharedCommits::tick(Instant now) {

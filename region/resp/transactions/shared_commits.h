@@ -27,6 +27,9 @@ class SharedCommits {
   // A shared commit whose replies are larger is given up, and its transactions run alone.
   static constexpr size_t kReplyBytesMax = 1U << 20;
 
+  // A larger transaction gains little by sharing, and would delay the small ones.
+  static constexpr size_t kMemberGroupsMax = 64;
+
   // One transaction's part in the sharing.
   struct Member {
     enum class State : uint8_t { waiting, leading, riding, answered, alone, gone };
@@ -36,6 +39,7 @@ class SharedCommits {
       Protocol protocol;
       uint8_t database, r, w;
       bool is_lone;
+      std::optional<Key> busy_key = {};  // Forwarded transactions have been sent to this key.
       bool operator==(const Settings&) const = default;
     };
     struct Use {
@@ -50,6 +54,8 @@ class SharedCommits {
     std::vector<uint32_t> commands = {};  // These are the indexes of the transaction's commands on keys.
     std::vector<Use> uses = {};
     State state = State::waiting;
+    region::RequestId id = {};  // A forwarded transaction has this id, and gets `response` before its commit.
+    region::Response response = {};
 
     // A leader has these. The members of its commit, itself included, are in the order of their execution.
     std::vector<Member*> members = {};
@@ -62,6 +68,7 @@ class SharedCommits {
     std::vector<Output> replies = {};
     Failure failure = {};         // This is set if the outcome of the commit is unknown.
     region::Response cause = {};  // The connection may close instead of reporting this cause of the failure.
+    bool has_no_effect = false;   // The failure has prevented the commit.
     region::Seen seen = {};
   };
 
@@ -105,7 +112,11 @@ class SharedCommits {
   }
   void tick(Instant now);
 
-  BusyGroups busy_groups;
+  // The node's transactions have met the locks of others at these groups.
+  BusyGroups busy_groups{Duration::seconds(1)};
+  // Transactions on these groups are forwarded from the time `forwards_from` on (forwarded_commits.h).
+  BusyGroups meeting_groups{Duration::seconds(2)};
+  Instant forwards_from{INT64_MIN};
 
  private:
   Member* find_leader_for(const Member& member) const;

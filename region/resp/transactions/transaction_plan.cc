@@ -572,6 +572,4 @@ bool flushes_scripts(const QueuedCommand& queued) {
   return manages_scripts(*queued.command) && queued.words.size() > 1 && equals(queued.words[1], "flush");
 }
 
-bool looks_at_all_keys(const Command& command) { return command.routine != nullptr && command.keys.empty(); }
-
 }  // namespace atolldb::resp

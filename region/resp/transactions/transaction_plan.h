@@ -56,9 +56,6 @@ struct Step {
     group,    // runs the commands of one group as one update
     groups,   // runs the commands of several groups with one commit
     trial,    // runs the commands before a flush, and drops their writes, to learn if they are refused
-    probe,    // finds the groups of scripts, before the other steps are planned (script_call.h)
-    fetch,    // fetches more replies of a group that has ended; added only during execution
-    publish,  // publishes the transaction's messages; added only during execution
   };
 
   // See TransactionPlan::postpone_sibling_reads().
@@ -136,7 +133,5 @@ inline bool is_config_set(const QueuedCommand& queued) {
   return queued.command->has(Command::kAdmin) && queued.command->has(Command::kConfigures, queued.views());
 }
 bool flushes_scripts(const QueuedCommand& queued);
-// Returns whether the command's result depends on keys that it does not name.
-bool looks_at_all_keys(const Command& command);
 
 }  // namespace atolldb::resp

@@ -65,7 +65,9 @@ Status take_prepared_state(Participant& prepared, bool is_move, region::CommitSt
 
 // Only the outcome of the decision can be unknown, because nothing takes effect without it.
 Task<> decide(Conversation& c, LockedGroups& locked, Participant& decider, bool is_stamped, bool is_move) {
-  region::CommitStep step{.is_stamped = is_stamped};
+  region::CommitStep step{.is_stamped = is_stamped,
+                          .busy_key = std::move(locked.busy_key),
+                          .receipts = std::move(locked.receipts)};
   for (Participant& participant : locked.participants) {
     if (!participant.may_be_prepared) continue;
     step.peers.emplace_back(participant.commands->key);
@@ -90,6 +92,10 @@ Task<> commit_in_two_phases(Conversation& c, LockedGroups& locked) {
       std::ranges::all_of(locked.participants, [](const Participant& one) { return one.lock.takes_stamps; });
   const bool is_move = is_stamped && moves_data(locked);
   Participant* const decider = choose_decider(locked, is_move);
+  if (!locked.receipts.empty() && decider != nullptr && decider != locked.first_awaited) {
+    locked.failure = region::rejected(Errc::refused, "the partition of the busy key cannot decide");
+    co_return;
+  }
   region::CommitStep preparing{.role = region::CommitRole::prepare, .is_stamped = is_stamped};
   if (decider != nullptr) preparing.peers.emplace_back(decider->commands->key);
   std::vector<Participant*> asked;

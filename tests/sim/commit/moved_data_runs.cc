@@ -18,11 +18,13 @@ class MoveStage : public TwoPhaseStage {
   static constexpr uint32_t kSurvivor = 3;
   static constexpr const char *kFirstJob = "first-job", *kSecondJob = "second-job";
 
-  explicit MoveStage(uint64_t seed) : TwoPhaseStage(move_options(seed)) {
+  explicit MoveStage(uint64_t seed, bool by_slots = true, uint32_t regions = 2)
+      : TwoPhaseStage(move_options(seed, by_slots, regions)) {
     for (int number = 0; std::ranges::count(lists, Bytes()) > 0; ++number) {
       expect(number < 1'000, "a node coordinates no partition");
       const Bytes list = "{list" + std::to_string(number) + "}";
-      lists[set(0, list + "probe", "")] = list;
+      lists[set(0, by_slots ? list + "probe" : list, "")] = list;
+      if (!by_slots) ask(0, "DEL " + list);
     }
   }
 
@@ -73,23 +75,26 @@ class MoveStage : public TwoPhaseStage {
     world.network().loses = nullptr;
     run_ms(5'000);
   }
-  void give_up_origin() {
-    topology::Topology file = world.revision().target();
-    vacate(file, RegionId{0});
-    expect(world.apply(file, 0, {RegionId{0}}), "the dead region cannot be given up");
+  void take_steps(const std::function<bool()>& is_done) {
     region::RegionProgress progress;
-    for (int round = 0; world.revision().changes_regions(); ++round) {
-      expect(round < 200, "the dead region does not go");
+    for (int round = 0; !is_done(); ++round) {
+      expect(round < 200, "the change of the regions does not end: " + progress.waits());
       run_ms(300);
       world.apply_again();
       region::RegionReports reports;
       for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine)
-        reports[world.node(machine)] = world.report_on_regions(machine);
+        if (world.running(machine)) reports[world.node(machine)] = world.report_on_regions(machine);
       if (const auto next = progress.note(world.revision(), reports)) world.take(*next, 0);
     }
     world.apply_again();
+  }
+  void give_up_origin() {
+    topology::Topology file = world.revision().target();
+    vacate(file, RegionId{0});
+    expect(world.apply(file, 0, {RegionId{0}}), "the dead region cannot be given up");
+    take_steps([this] { return !world.revision().changes_regions(); });
     const auto is_clean = [this] {
-      for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine)
+      for (uint32_t machine = kSurvivor; machine < 2 * kSurvivor; ++machine)
         if (stores_transaction_record(world, machine)) return false;
       return true;
     };
@@ -113,9 +118,10 @@ class MoveStage : public TwoPhaseStage {
   std::array<Bytes, 3> lists;
 
  private:
-  static WorldOptions move_options(uint64_t seed) {
-    WorldOptions out = two_phase_options(seed, 2, false);
+  static WorldOptions move_options(uint64_t seed, bool by_slots, uint32_t regions) {
+    WorldOptions out = two_phase_options(seed, regions, false);
     out.partitions = 32;
+    out.by_slots = by_slots;
     return out;
   }
 };
@@ -135,6 +141,54 @@ MoveStage::Call hold_swap(MoveStage& s, CommitRole role) {
 }
 
 }  // namespace
+
+// Without slots, the updates of a partition have no order of their own.
+void write_follows_move(uint64_t seed) {
+  MoveStage s(seed, false);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  s.silence(1);
+  for (const Bytes& line :
+       {"RENAME " + s.lists[0] + " " + s.lists[1], "SET " + s.lists[0] + " new", "DEL " + s.lists[0]}) {
+    s.ask(0, line);
+    s.run_ms(100);
+  }
+  s.destroy_origin();
+  s.expect_job(MoveStage::kFirstJob);
+}
+
+// The closed region stores the records of the region that is given up.
+void origin_dies_during_removal(uint64_t seed) {
+  constexpr RegionId kLeaving{2};
+  MoveStage s(seed, true, 3);
+  hold_swap(s, CommitRole::decide);
+  s.destroy_origin();
+  topology::Topology file = s.world.revision().target();
+  vacate(file, kLeaving);
+  expect(s.world.apply(file, 0), "the third region cannot be removed");
+  s.take_steps([&] { return s.world.revision().step_of(kLeaving) == topology::RegionStep::closed; });
+  s.give_up_origin();
+  s.expect_job(MoveStage::kFirstJob);
+}
+
+void expiry_and_trim_are_removals(uint64_t seed) {
+  MoveStage s(seed);
+  const Bytes& key = s.lists[0];
+  const auto is_move = [&](const Bytes& making, const Bytes& removal) {
+    s.ask(0, "DEL " + key);
+    s.ask(0, making);
+    const MoveStage::Call call = s.hold(removal + "\nRPUSH " + s.lists[1] + " job\n", CommitRole::decide);
+    const bool has_parts = !region::commit_step_of(call->held.front().request).parts.empty();
+    s.decide(call);
+    return has_parts;
+  };
+  const Bytes string = "SET " + key + " job", entry = "XADD " + key + " * field job";
+  expect(is_move(string, "GETEX " + key + " PXAT 1"), "GETEX into the past is no removal");
+  expect(is_move(string, "EXPIRE " + key + " 0 LT"), "a conditional EXPIRE into the past is no removal");
+  expect(is_move("HSET " + key + " field job", "HPEXPIRE " + key + " 0 FIELDS 1 field"),
+         "HPEXPIRE into the past is no removal");
+  expect(is_move(entry, "XADD " + key + " NOMKSTREAM maxlen 1 * field new"), "a trimming XADD is no removal");
+  expect(!is_move(entry, "XADD " + key + " * maxlen 1"), "a plain XADD is a removal");
+}
 
 // The source has the larger update, and would decide a transaction that moves nothing.
 void move_loses_its_destination(uint64_t seed) {

@@ -8,6 +8,9 @@ namespace atolldb::sim {
 
 void move_loses_its_destination(uint64_t seed);
 void move_loses_second_destination(uint64_t seed);
+void write_follows_move(uint64_t seed);
+void expiry_and_trim_are_removals(uint64_t seed);
+void origin_dies_during_removal(uint64_t seed);
 void swap_loses_record(uint64_t seed);
 void swap_loses_update(uint64_t seed);
 void move_lies_in_backlog(uint64_t seed);

@@ -5,6 +5,7 @@
 
 #include "region/request/request_receipt.h"
 #include "tests/sim/commit/cut_runs.h"
+#include "tests/sim/commit/forwarded_runs.h"
 #include "tests/sim/commit/moved_data_runs.h"
 #include "tests/sim/commit/rival_runs.h"
 #include "tests/sim/commit/stage.h"
@@ -429,6 +430,12 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: deposed", deposed_coordinator_inquires},
       {"two phases: move", move_loses_its_destination},
       {"two phases: two destinations", move_loses_second_destination},
+      {"two phases: write after a move", write_follows_move},
+      {"two phases: two departures", origin_dies_during_removal},
+      {"two phases: kinds of removals", expiry_and_trim_are_removals},
+      {"two phases: forwarded", nodes_share_commits},
+      {"two phases: forwarded, lost reply", forwarded_reply_is_lost},
+      {"two phases: forwarded, late commit", forwarded_commit_comes_late},
       {"two phases: swap, lost record", swap_loses_record},
       {"two phases: swap, lost update", swap_loses_update},
       {"two phases: move in a backlog", move_lies_in_backlog},

@@ -64,21 +64,28 @@ class TwoPhaseStage : public Stage {
     return out;
   }
 
-  void share_commits() { redis_.share_commits(); }
+  void share_commits(RedisClient::ForwardedRelay relay = {}) { redis_.share_commits(std::move(relay)); }
+  void note_meeting(uint32_t machine, const Bytes& key) { redis_.note_meeting(machine, Key(key)); }
   void run_ms(int64_t ms) { world.run_for(Duration::millis(ms)); }
 
   // Returns when the port has replied, or when a tenth of a second has passed.
   Call start(uint32_t machine, const Bytes& lines, std::function<bool(const region::Request&)> holds = {}) {
+    Call call = begin(machine, lines, std::move(holds));
+    world.run_until([&] { return call->reply.has_value(); }, Duration::millis(100), Duration::millis(1));
+    return call;
+  }
+  Call begin(uint32_t machine, const Bytes& lines, std::function<bool(const region::Request&)> holds = {}) {
     auto call = std::make_shared<HeldCall>(HeldCall{std::move(holds), machine});
     calls_.push_back(call);
-    const auto relay = [this, at = call.get()](region::Request&& request, OnResponse&& done, BytesView) {
+    const auto relay = [this, at = call.get()](region::Request&& request, OnResponse&& done, BytesView name) {
       at->seen.push_back(request);
       if (at->holds && at->holds(request)) return at->held.push_back({std::move(request), std::move(done)});
-      world.request(at->machine, std::move(request), std::move(done));
+      // Only the request of a named connection gets a second timeout for its inquiry.
+      const bool is_forwarded = request.op == region::Op::forwarded_transaction;
+      world.request(at->machine, std::move(request), std::move(done), is_forwarded ? name : BytesView());
     };
     redis_.send(
         machine, lines, [at = call.get()](const RedisReply& reply) { at->reply = reply; }, relay);
-    world.run_until([&] { return call->reply.has_value(); }, Duration::millis(100), Duration::millis(1));
     return call;
   }
   void release(const Call& call) {

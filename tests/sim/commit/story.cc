@@ -119,10 +119,20 @@ class CommitStory {
   // Clients of one region compete, and a client of any region begins so early that its updates arrive then.
   // The clients of a crowd use one node, so that they share commits.
   void burst(Instant when, uint32_t at) {
+    if (when.ns / 1'000 % 3 == 0) world_.at(when, [this, at] { begin_forwarding(at); });
     const auto crowd = dice_.chance(1, 4) ? std::optional(dice_.next()) : std::nullopt;
     for (int client = 0; client < (crowd ? 7 : 3); ++client)
       world_.at(when + below(Duration::millis(1)), [this, at, crowd] { step(at, crowd ? 0 : 1, crowd); });
     world_.at(when - below(Duration::millis(150)), [this] { step(any_region(), 0); });
+  }
+
+  // A burst is too short to make its nodes forward their transactions.
+  void begin_forwarding(uint32_t at) {
+    for (uint32_t node = 0; node < plan_.world.nodes; ++node)
+      for (uint64_t number = 1; number < kKeysOfFamily; ++number)
+        for (const Key& key :
+             {list(at, number), account(number), place(members, at, number), place(queues, at, number)})
+          redis_.note_meeting(world_.machine(at, node), key);
   }
 
   void step(uint32_t at, int further_steps, std::optional<uint64_t> crowd = std::nullopt) {

@@ -3,6 +3,7 @@
 // region has failed a write, the connection refuses the entries that its client has sent in ignorance of
 // that failure. These are the commands that have begun to arrive before the error was written.
 
+#include <algorithm>
 #include <optional>
 #include <string>
 
@@ -44,6 +45,15 @@ class FailedWrites {
   }
   bool refuses(const Command& command) const {
     return command.entry != EntryKind::none && (kinds_ & ~bit_of(command.entry)) != 0;
+  }
+  // Returns the error for a command that is about to begin, if there is one. A refused EXEC drops its queue.
+  std::optional<Failure> refuse(const Command& command, Session& session) const {
+    if (!session.queued || command.control != Control::exec)
+      return !session.is_bulk && refuses(command) ? std::optional(refusal()) : std::nullopt;
+    const auto is_refused = [this](const QueuedCommand& queued) { return refuses(*queued.command); };
+    if (std::ranges::none_of(session.queued->commands(), is_refused)) return std::nullopt;
+    session.drop_transaction();
+    return Failure("EXECABORT nothing was done: " + refusal().text);
   }
   Failure refusal() const { return Failure(region::rejected(code_, kFollowsFailedWrite)); }
 

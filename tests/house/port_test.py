@@ -1,0 +1,31 @@
+#!/usr/bin/env python3
+"""At the Redis port, the pipeline names no transaction, and no handler reads how its task is driven."""
+
+import re
+
+import tree
+
+# Each row has the beginning of a path, what such files must not contain, and what they should use instead.
+RULES = [
+    ("region/resp/connection/pipeline",
+     re.compile(r"resp/transactions/|\b(?:Execution|Transaction|LockedGroups|SharedCommits|Control::exec|Way::exec)\b"),
+     "a way of way.h"),
+    ("region/resp/commands/",
+     re.compile(r"resp/connection/|\b(?:may_split|calls_each_group|is_part|is_patient|paused_for|wants_isolation|"
+                r"forgoes_isolation|delays_pipeline)\b"),
+     "a function that Conversation offers to handlers"),
+]
+
+
+def check(root: str) -> list[str]:
+    findings = []
+    for path in tree.files(root, (".cc", ".h")):
+        for _, forbidden, expected in (rule for rule in RULES if path.startswith(rule[0])):
+            for number, line in enumerate(tree.read_lines(root, path), 1):
+                if found := forbidden.search(line):
+                    findings.append("{}:{}: found {}, expected {}".format(path, number, found[0], expected))
+    return findings
+
+
+if __name__ == "__main__":
+    tree.run(check)
