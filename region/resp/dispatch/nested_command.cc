@@ -30,6 +30,15 @@ std::optional<Failure> open_task(CommandRun& run, Conversation& outer, const Nod
   return std::nullopt;
 }
 
+// The errors that follow a response count as those of the command.
+std::function<void(const Response&)> observer_of(const Command& command, Statistics& statistics,
+                                                 RefusalCheck& check) {
+  return [&](const Response& response) {
+    statistics.go_on(command.number);
+    check.note(command, response);
+  };
+}
+
 }  // namespace
 
 Task<NestedReply> run_nested(Conversation& c, const Node& node, const QueuedCommand& queued,
@@ -45,10 +54,7 @@ Task<NestedReply> run_nested(Conversation& c, const Node& node, const QueuedComm
     call.reply.error(*fault);
     co_return out;
   }
-  const auto note = [&](const Response& response) {
-    node.statistics->go_on(command.number);
-    out.check.note(command, response);
-  };
+  const auto note = observer_of(command, *node.statistics, out.check);
   run.begin(command, call, RunsOn::port);
   if (call.later != nullptr) call.later(call.reply, *c.session, node);
   Hold held(*node.room);

@@ -42,6 +42,14 @@ bool has_small_replies(const LockedGroups& locked) {
   return bytes <= SharedCommits::kReplyBytesMax;
 }
 
+std::function<bool(LockedGroups&)> check_of_shared_commit(const TransactionPlan& plan, const Member& leader,
+                                                          const Node& node) {
+  return [&](LockedGroups& locked) {
+    return has_small_replies(locked) &&
+           (!leader.settings.busy_key || try_add_receipts(locked, plan, leader, node));
+  };
+}
+
 }  // namespace
 
 Task<> Execution::run_groups(Conversation& c) {
@@ -97,10 +105,8 @@ Task<> Execution::lead_commit(Conversation& c, const Member& leader) {
   shared.running_ = std::move(shared.steps_.front());
   shared.steps_.clear();
   std::optional<LockedGroups> locked;
-  co_await shared.commit_groups(c, locked, !plan_.is_lone() && !session_.forwarded, [&](LockedGroups& all) {
-    return has_small_replies(all) &&
-           (!session_.forwarded || try_add_receipts(all, shared.plan_, leader, node_));
-  });
+  co_await shared.commit_groups(c, locked, !plan_.is_lone() && !session_.forwarded,
+                                check_of_shared_commit(shared.plan_, leader, node_));
   if (locked->failure &&
       (locked->failure->outcome == region::Outcome::rejected || canary("riders_repeat_unknown_commit")))
     co_return;
