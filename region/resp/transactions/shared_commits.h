@@ -115,7 +115,7 @@ class SharedCommits {
   // The node's transactions have met the locks of others at these groups.
   BusyGroups busy_groups{Duration::seconds(1)};
   // Transactions on these groups are forwarded from the time `forwards_from` on (forwarded_commits.h).
-  BusyGroups meeting_groups{Duration::seconds(2)};
+  BusyGroups meeting_groups{Duration::seconds(5)};
   Instant forwards_from{INT64_MIN};
 
  private:
