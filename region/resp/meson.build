@@ -112,7 +112,7 @@ resp_with_canaries = files(
   'connection/read_ahead.cc',
   'connection/request_order.cc',
   'dispatch/refusal_check.cc',
-  'transactions/execution_sharing.cc',
+  'transactions/execution_groups.cc',
   'transactions/two_phase_commit.cc',
 )
 resp_with_canaries_lib = static_library('resp_with_canaries', resp_with_canaries,

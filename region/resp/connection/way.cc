@@ -107,6 +107,7 @@ void begin_way(Way way, const Command& command, const std::vector<BytesView>& wo
                const Node& node) {
   Conversation& c = *run.conversation();
   if (way == Way::lone) return c.run(run_lone(c, node, transaction_of(command, words, *node.room)));
+  if (way == Way::exec) return c.run(run_exec(c, node));
   if (way == Way::joined_exec) return c.run(run_joined_exec(c, node));
   if (way == Way::group || way == Way::joined) return run.begin(command, node, RunsOn::coordinator);
   c.calls_each_group = c.may_split = way == Way::each_group;

@@ -16,21 +16,13 @@ namespace atolldb::resp {
 namespace {
 
 constexpr const char* kWrongReplies = "the key's coordinator has not sent one reply for each command";
-constexpr const char* kNoRoomForReplies =
-    "replies that wait for earlier ones fill this node's memory for them; read less in one transaction";
 constexpr const char* kNeedsOneUpdate =
     "a command on siblings cannot share one update with the key's other writes; send ATOLL.SET, "
     "ATOLL.SIBLINGS or ATOLL.CONTEXT outside the transaction";
-constexpr const char* kChangedDuringFlush =
-    "a watched key has changed while the transaction was flushing; its commands on keys have had no effect";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
 // A larger part of a reply waits until the client has read the earlier parts.
 constexpr size_t kReplyBytesOfTurn = 64U << 10;
-// A failover or a sync costs a commit across groups one of these attempts.
-constexpr int kCommitAttemptsMax = 8;
-// The requests of a commit across groups are small, and each further batch of them would wait for a commit.
-constexpr size_t kCommitRequestsAtOnce = 2'048;
 
 // Returns false for commands that are safe to repeat. EXEC may still reply with null after such commands.
 bool may_change_something(const Command& command) {
@@ -39,18 +31,6 @@ bool may_change_something(const Command& command) {
 
 bool needs_several_updates(const region::Response& response) {
   return response.cause == cause::kSeveralUpdates;
-}
-
-Failure failure_of_commit(const region::Response& response) {
-  return needs_several_updates(response) ? Failure(ErrorCode::not_offered, kNeedsOneUpdate)
-                                         : Failure(response);
-}
-
-bool may_pass_next_time(const LockedGroups& locked) {
-  const auto has_ended = [](const LockedGroups::Participant& group) { return group.response.has_value(); };
-  return locked.failure && locked.failure->outcome == region::Outcome::rejected &&
-         locked.failure->code == Errc::busy && !locked.has_failed_watch &&
-         std::ranges::none_of(locked.participants, has_ended);
 }
 
 }  // namespace
@@ -209,6 +189,11 @@ void Execution::note_reply(const Output& reply, bool changes, const RefusalCheck
 void Execution::note_done(bool changes) {
   any_done_ = true;
   has_changed_ = has_changed_ || changes;
+}
+
+Failure Execution::failure_of_commit(const region::Response& response) {
+  return needs_several_updates(response) ? Failure(ErrorCode::not_offered, kNeedsOneUpdate)
+                                         : Failure(response);
 }
 
 void Execution::stop(const Failure& why) {
@@ -386,67 +371,6 @@ Task<> Execution::fetch_replies(Conversation& c) {
     replies.fail(lost, !plan_.is_lone());
   }
   end_portion(std::move(replies));
-}
-
-// -- Several groups
-
-// Leaves the last attempt in `locked`. An attempt for which `may_commit` returns false fails without an
-// effect.
-Task<> Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
-                                CommitCheck may_commit) {
-  const LockedGroups::Context context{
-      plan_, node_, grant_, rights_, present_protocol(), woken_for_, session_.forwarded};
-  c.asked_at_once = kCommitRequestsAtOnce;
-  c.renewals = [&locked] { return locked->renewals(); };
-  bool keeps_groups_apart = false;
-  for (int attempt = 1;; ++attempt) {
-    locked.emplace(context, running_, c.random, keeps_groups_apart);
-    co_await locked->run(c, attempt == 1 && counts_commands);
-    if (!locked->has_failed() && may_commit != nullptr && !may_commit(*locked))
-      locked->failure = region::rejected(Errc::too_large, kNoRoomForReplies);
-    if (!locked->has_failed() && running_.kind != Step::Kind::trial) {
-      if (locked->has_two_phases())
-        co_await commit_in_two_phases(c, *locked);
-      else
-        co_await commit_in_turn(c, plan_, running_, *locked);
-    }
-    co_await locked->release(c);
-    if (may_commit == nullptr && locked->has_joined_too_much())
-      keeps_groups_apart = true;
-    else if (!may_pass_next_time(*locked) || kind_ == Kind::lone || session_.forwarded ||
-             attempt >= kCommitAttemptsMax)
-      break;
-  }
-  c.renewals = nullptr;
-}
-
-Task<> Execution::run_trial(Conversation& c) {
-  std::optional<LockedGroups> locked;
-  co_await commit_groups(c, locked, false);
-  watch_failed_ = locked->has_failed_watch;
-  if (locked->failure) stop(failure_of_commit(*locked->failure));
-}
-
-void Execution::end_groups(LockedGroups& locked) {
-  watch_failed_ = locked.has_failed_watch && !has_changed_;
-  if (watch_failed_) return;
-  if (locked.has_failed_watch) locked.failure = region::rejected(Errc::busy, kChangedDuringFlush);
-  std::optional<Failure> error;
-  if (locked.failure) error = failure_of_commit(*locked.failure);
-  for (auto& [command, reply] : locked.combined_replies) replies_.set_combined(command, std::move(reply));
-  if (error) stop(*error);
-  for (LockedGroups::Participant& group : locked.participants) {
-    if (group.commands->pieces.empty()) continue;
-    GroupReplies replies({group.commands->key, false}, *group.commands, plan_, *node_.statistics, replies_,
-                         messages_);
-    if (group.response) {
-      take_replies(std::move(replies), *std::move(group.response));
-    } else {
-      const bool is_skipped =
-          !error || (locked.failed_participant != nullptr && locked.failed_participant != &group);
-      fail_group(replies, is_skipped ? error_of_skipped() : *error);
-    }
-  }
 }
 
 }  // namespace atolldb::resp

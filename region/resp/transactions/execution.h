@@ -71,6 +71,10 @@ class Execution {
   }
 
  private:
+  static constexpr const char* kChangedDuringFlush =
+      "a watched key has changed while the transaction was flushing; its commands on keys have had no effect";
+  static constexpr const char* kNoRoomForReplies =
+      "replies that wait for earlier ones fill this node's memory for them; read less in one transaction";
   using Member = SharedCommits::Member;
   // Returns false if the locked groups must not commit.
   using CommitCheck = std::function<bool(LockedGroups&)>;
@@ -92,6 +96,7 @@ class Execution {
   void note_done(bool changes);
   void cache_scripts_behind(uint32_t flush) const;
   void stop(const Failure& why);
+  static Failure failure_of_commit(const Response& response);
   Failure error_of_skipped() const;
   void skip_steps();
   bool write_head(Output& output);

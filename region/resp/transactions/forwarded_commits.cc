@@ -18,6 +18,8 @@ using Member = SharedCommits::Member;
 // The requests of a forwarded commit give up early, so that the senders can wait for their locks by
 // themselves.
 constexpr uint32_t kForwardedTimeoutMs = 2'000;
+// Every replica logs the receipts, and keeps them in memory for a minute.
+constexpr size_t kReceiptBytesMax = 4U << 10;
 // After a transaction has come back, its node forwards none for this long.
 constexpr Duration kForwardingPause = Duration::seconds(1);
 
@@ -95,9 +97,7 @@ Task<> forward_commit(Conversation& c, const Node& node, const TransactionPlan& 
   SharedCommits& commits = *node.shared_commits;
   const Instant now = node.statistics->now();
   const bool is_done = response.outcome == region::Outcome::done;
-  member.has_no_effect = response.outcome == region::Outcome::rejected;
-  if (is_done ? !response.found : member.has_no_effect && !region::is_outage(response)) {
-    member.has_no_effect = false;
+  if (is_done ? !response.found : response.outcome == region::Outcome::rejected) {
     commits.forwards_from = now + kForwardingPause;
     co_return;
   }
@@ -109,8 +109,7 @@ Task<> forward_commit(Conversation& c, const Node& node, const TransactionPlan& 
   if (member.failure.code != ErrorCode::none)
     response.values.assign(member.commands.size(), member.failure.reply().joined());
   for (size_t i = 0; i < member.commands.size(); ++i) {
-    if (!plan.is_lone() || !member.has_no_effect)
-      count_reply(*node.statistics, plan, member.commands[i], response.values[i]);
+    count_reply(*node.statistics, plan, member.commands[i], response.values[i]);
     member.replies.push_back(decode_reply(std::move(response.values[i])));
   }
   for (size_t i = 0; i < member.uses.size(); ++i)
@@ -171,6 +170,7 @@ bool try_add_receipts(LockedGroups& locked, const TransactionPlan& plan, const M
       replies.write_next(reply);
       response.values.push_back(std::move(reply).joined());
     }
+    if (region::bytes_of_values(response) > kReceiptBytesMax) return false;
     for (size_t i = 0; i < member->uses.size(); ++i)
       if (is_contended(member->uses[i].group)) response.number |= static_cast<int64_t>(uint64_t{1} << i);
     locked.receipts.push_back(

@@ -27,7 +27,7 @@ Task<> forward_commit(Conversation& c, const Node& node, const TransactionPlan& 
 Task<> commit_forwarded(Conversation& c, const Node& node, Request forwarded);
 Response decode_forwarded_reply(BytesView output);
 // Gives each member of the leader's commit its response, and gives the receipts to `locked`. `plan` has the
-// commands of all members. Returns false if the replies are not known yet.
+// commands of all members. Returns false if the replies are too large.
 bool try_add_receipts(LockedGroups& locked, const TransactionPlan& plan, const SharedCommits::Member& leader,
                       const Node& node);
 // Requires: the member's commit has ended.

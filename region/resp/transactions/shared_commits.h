@@ -68,7 +68,6 @@ class SharedCommits {
     std::vector<Output> replies = {};
     Failure failure = {};         // This is set if the outcome of the commit is unknown.
     region::Response cause = {};  // The connection may close instead of reporting this cause of the failure.
-    bool has_no_effect = false;   // The failure has prevented the commit.
     region::Seen seen = {};
   };
 

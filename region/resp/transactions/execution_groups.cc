@@ -1,10 +1,12 @@
-// The part of Execution that commits several groups together with the transactions of other connections
-// (shared_commits.h) and of other nodes (forwarded_commits.h).
+// The part of Execution that commits several groups: by itself, together with the transactions of other
+// connections (shared_commits.h), or at another node (forwarded_commits.h).
 
 #include <algorithm>
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/request/refusals.h"
+#include "region/resp/older/commit_in_turn.h"
 #include "region/resp/transactions/execution.h"
 #include "region/resp/transactions/forwarded_commits.h"
 
@@ -13,6 +15,18 @@ namespace atolldb::resp {
 namespace {
 
 using Member = SharedCommits::Member;
+
+// A failover or a sync costs a commit across groups one of these attempts.
+constexpr int kCommitAttemptsMax = 8;
+// The requests of a commit across groups are small, and each further batch of them would wait for a commit.
+constexpr size_t kCommitRequestsAtOnce = 2'048;
+
+bool may_pass_next_time(const LockedGroups& locked) {
+  const auto has_ended = [](const LockedGroups::Participant& group) { return group.response.has_value(); };
+  return locked.failure && locked.failure->outcome == region::Outcome::rejected &&
+         locked.failure->code == Errc::busy && !locked.has_failed_watch &&
+         std::ranges::none_of(locked.participants, has_ended);
+}
 
 bool has_writes(const Member& member) {
   return std::ranges::any_of(member.commands, [&member](uint32_t index) {
@@ -72,6 +86,67 @@ Task<> Execution::run_groups(Conversation& c) {
   if (ticket && locked->failure) ticket->dismiss();
   end_groups(*locked);
 }
+
+// Leaves the last attempt in `locked`. An attempt for which `may_commit` returns false fails without an
+// effect.
+Task<> Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& locked, bool counts_commands,
+                                CommitCheck may_commit) {
+  const LockedGroups::Context context{
+      plan_, node_, grant_, rights_, present_protocol(), woken_for_, session_.forwarded};
+  c.asked_at_once = kCommitRequestsAtOnce;
+  c.renewals = [&locked] { return locked->renewals(); };
+  bool keeps_groups_apart = false;
+  for (int attempt = 1;; ++attempt) {
+    locked.emplace(context, running_, c.random, keeps_groups_apart);
+    co_await locked->run(c, attempt == 1 && counts_commands);
+    if (!locked->has_failed() && may_commit != nullptr && !may_commit(*locked))
+      locked->failure = region::rejected(Errc::too_large, kNoRoomForReplies);
+    if (!locked->has_failed() && running_.kind != Step::Kind::trial) {
+      if (locked->has_two_phases())
+        co_await commit_in_two_phases(c, *locked);
+      else
+        co_await commit_in_turn(c, plan_, running_, *locked);
+    }
+    co_await locked->release(c);
+    if (may_commit == nullptr && locked->has_joined_too_much())
+      keeps_groups_apart = true;
+    else if (!may_pass_next_time(*locked) || kind_ == Kind::lone || session_.forwarded ||
+             attempt >= kCommitAttemptsMax)
+      break;
+  }
+  c.renewals = nullptr;
+}
+
+Task<> Execution::run_trial(Conversation& c) {
+  std::optional<LockedGroups> locked;
+  co_await commit_groups(c, locked, false);
+  watch_failed_ = locked->has_failed_watch;
+  if (locked->failure) stop(failure_of_commit(*locked->failure));
+}
+
+void Execution::end_groups(LockedGroups& locked) {
+  watch_failed_ = locked.has_failed_watch && !has_changed_;
+  if (watch_failed_) return;
+  if (locked.has_failed_watch) locked.failure = region::rejected(Errc::busy, kChangedDuringFlush);
+  std::optional<Failure> error;
+  if (locked.failure) error = failure_of_commit(*locked.failure);
+  for (auto& [command, reply] : locked.combined_replies) replies_.set_combined(command, std::move(reply));
+  if (error) stop(*error);
+  for (LockedGroups::Participant& group : locked.participants) {
+    if (group.commands->pieces.empty()) continue;
+    GroupReplies replies({group.commands->key, false}, *group.commands, plan_, *node_.statistics, replies_,
+                         messages_);
+    if (group.response) {
+      take_replies(std::move(replies), *std::move(group.response));
+    } else {
+      const bool is_skipped =
+          !error || (locked.failed_participant != nullptr && locked.failed_participant != &group);
+      fail_group(replies, is_skipped ? error_of_skipped() : *error);
+    }
+  }
+}
+
+// -- Shared commits
 
 Task<Response> Execution::run_forwarded(Conversation& c, const Request& forwarded) {
   std::optional<Member> member;
@@ -136,7 +211,7 @@ void Execution::take_shared_replies(Member& member) {
   for (size_t i = 0; i < member.commands.size(); ++i)
     replies_.set({member.commands[i]}, std::move(member.replies[i]));
   stop(member.failure);
-  if (!member.has_no_effect) note_done(true);
+  note_done(true);
 }
 
 }  // namespace atolldb::resp
