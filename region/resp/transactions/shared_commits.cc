@@ -18,8 +18,7 @@ constexpr size_t kMembersMax = 256, kCommitBytesMax = 2U << 20;
 // A commit gathers for at most this fraction of the previous commit's time.
 constexpr int64_t kGatheringsInCommit = 3;
 constexpr Duration kGatheringMax = Duration::millis(20);
-// The clients of other nodes need a round trip to return, and a commit takes two or three round trips.
-constexpr int64_t kForwardedGatheringPercent = 60;
+// Forwarded transactions gather for a whole commit's time, because their clients need a round trip to return.
 constexpr Duration kForwardedGatheringMax = Duration::millis(300);
 // Gathering would gain little if the followers outnumber the answered transactions by more than this factor.
 constexpr size_t kFollowersOfMemberMax = 16;
@@ -184,10 +183,9 @@ void SharedCommits::end_commit(const std::shared_ptr<Member>& leader, Instant no
     return lead_next(*leader, now);
   leader->awaited_arrivals = leader->members.size();
   const int64_t commit_ns = (now - leader->began).ns;
-  const Duration time =
-      leader->settings.busy_key
-          ? std::min(Duration{commit_ns * kForwardedGatheringPercent / 100}, kForwardedGatheringMax)
-          : std::min(Duration{commit_ns / kGatheringsInCommit}, kGatheringMax);
+  const Duration time = leader->settings.busy_key
+                            ? std::min(Duration{commit_ns}, kForwardedGatheringMax)
+                            : std::min(Duration{commit_ns / kGatheringsInCommit}, kGatheringMax);
   gatherings_.emplace(now + time, leader);
 }
 
