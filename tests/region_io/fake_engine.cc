@@ -74,6 +74,7 @@ void Engine::defer(Now, region::DeferredRequest&&) {}
 bool Engine::has_due_deferred() const { return false; }
 std::optional<region::DeferredRequest> Engine::take_deferred(Now) { return std::nullopt; }
 void Engine::note_overload(Now, size_t) {}
+void Engine::handle_port_reply(Now, const region::ReplyTo&, region::Response&&) {}
 void Engine::handle_unread_replies(size_t) {}
 void Engine::handle_refused(Now, NodeNumber) {}
 void Engine::withdraw() {}
