@@ -258,7 +258,7 @@ Does what(Op op) {
                                               {Op::set_event_flags, Does::operate}};
   if (op == Op::get_many) return Does::all;
   if (op == Op::slow_log) return Does::ask_node;
-  if (op == Op::settle) return Does::operate;
+  if (op == Op::settle || op == Op::forwarded_transaction) return Does::operate;
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
   if (op == Op::join) return Does::greet;
   if (op == Op::cluster_key) return Does::ask;

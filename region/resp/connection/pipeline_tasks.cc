@@ -195,9 +195,12 @@ void Pipeline::end_task(uint32_t number) {
   if (conversation.output.outcome().code == ErrorCode::busy && conversation.writes &&
       conversation.blocking.connection != 0)
     failed_.note(number, conversation.entry, Errc::busy);
+  const bool is_last_part = conversation.streams_reply && number == first_slot_ && replies_.held.is_active();
   slot.reply = slot.run.take_reply();
   if ((has_hung_up_ || is_stopped) && &slot == &slots_.back()) slot.reply = {};
   replies_.note_reply(slot.reply.size());
+  // The earlier parts of a large reply pass now, while its last part waits for the other regions.
+  if (is_last_part && slot.has_run) replies_.append_part(std::exchange(slot.reply, {}));
   end_command(slot, number);
 }
 
