@@ -142,6 +142,7 @@ void KeyScheduler::submit_with_record(Finished& last, CommitStep&& step, std::op
 // Returns the forwarded transactions that the step commits, as far as their receipts need them (rule 119).
 std::vector<Request> KeyScheduler::take_carried(CommitStep& step) const {
   std::vector<Request> carried;
+  carried.reserve(step.receipts.size());
   for (CarriedReceipt& receipt : step.receipts)
     carried.push_back(
         {.op = Op::forwarded_transaction,

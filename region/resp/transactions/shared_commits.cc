@@ -92,8 +92,9 @@ SharedCommits::Ticket::Ticket(SharedCommits& commits, Member&& member, const Sta
   if (Member* leader = commits_.find_leader_for(*member_)) {
     waits_ = true;
     leader->followers.push_back(member_);
-    if (leader->awaited_arrivals > 0 && --leader->awaited_arrivals == 0)
-      commits_.lead_next(*leader, clock.now());
+    if (leader->awaited_arrivals == 0) return;
+    --leader->awaited_arrivals;
+    if (leader->awaited_arrivals == 0) commits_.lead_next(*leader, clock.now());
     return;
   }
   member_->members = {member_.get()};
