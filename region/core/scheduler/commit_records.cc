@@ -147,7 +147,9 @@ void CommitRecords::lock(OpenRecord& entry, std::shared_ptr<KeyClaim> claim, con
   entry.claim->blocks_reads = true;
   entry.claim->set_state(KeyClaim::State::prepared);
   entry.claim->dot = entry.reserved = reserved_dot_of(record_dot);
-  if (!canary("watermark_passes_prepared")) term_.reserved_dots.insert(entry.reserved);
+  // An inherited write may be a decision or a removal, and then may have the first dot of its actor.
+  if (entry.reserved.counter > 0 && !canary("watermark_passes_prepared"))
+    term_.reserved_dots.insert(entry.reserved);
 }
 
 // -- Following the stored records
