@@ -28,9 +28,9 @@ enum class Way : uint8_t {
   joined_exec,
 };
 
-// Such a command runs only as the oldest command of its connection, so its requests need no order.
+// An exclusive command runs only as the oldest command of its connection, so its requests need no order.
 constexpr bool is_exclusive(Way way) { return way == Way::lone || way == Way::exec; }
-// Such a task reserves the memory for its commands by itself.
+// Returns whether the task of the way reserves the memory for its commands by itself.
 constexpr bool reserves_own_memory(Way way) { return is_exclusive(way) || way == Way::joined_exec; }
 
 // Returns the way as far as the arguments show it. `is_pipelined` says that other commands surround this one.
