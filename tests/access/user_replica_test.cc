@@ -263,6 +263,24 @@ TEST_CASE("users: one change among many, a busy peer fetches only its bucket", "
   CHECK(encode_users(*decode_users(here.replica.set().encode_list({}))) == encode_users(here.in_effect));
 }
 
+TEST_CASE("users: a peer lacks a change that it has named, the exchange ends", "[access]") {
+  LoneReplica here(2), there(3), before_rollback(3);
+  here.others = there.others = before_rollback.others = {{.heard_process = 1, .reachable = true}};
+  const auto deliver = [](LoneReplica& from, LoneReplica& to) {
+    for (const auto& [receiver, message] : std::exchange(from.sent, {}))
+      REQUIRE(to.replica.handle_message(to.now, {}, message));
+    to.replica.flush(to.now);
+  };
+  before_rollback.become(one_user("disabled = true"));
+  deliver(before_rollback, here);
+  for (int round = 0; round < 10; ++round) {
+    here.now = there.now = here.now + Duration::seconds(1);
+    deliver(here, there);
+    deliver(there, here);
+  }
+  CHECK(here.sent.empty());
+}
+
 TEST_CASE("users: one change among many, the rights of the others are not rebuilt", "[access]") {
   LoneReplica log;
   const AccessRules rules = many_users(600);

@@ -168,6 +168,9 @@ Status UserReplica::handle_message(Instant now, NodeNumber from, BytesView messa
   if (!decoded) return decoded.error();
   Known& known = track(*peer);
   known.has_spoken = true;
+  // A set replaces all earlier claims, which may stem from a clone or from before a snapshot was restored.
+  // This node would otherwise ask without end for changes that the peer does not have.
+  if (!decoded->set.empty()) known.has = known.stored = {};
   known.has.add(decoded->version);
   known.stored.add(decoded->is_stored ? decoded->version : decoded->stored);
   known.awaits_answer = known.awaits_answer || decoded->asks;
