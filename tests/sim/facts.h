@@ -159,6 +159,8 @@ class Facts {
   const crdt::DotSet& synced(uint32_t machine, PartitionId partition) const {
     return machines_[machine].synced[raw(partition)];
   }
+  // Replaces the floors of a version vector by the updates that folds have named beneath them (rule 38).
+  crdt::DotSet without_fillers(PartitionId partition, const crdt::DotSet& clock);
   // Returns the updates that any machine of the region has received as rows of a sync, without their deltas.
   const crdt::DotSet& brought_by_syncs(uint32_t region, PartitionId partition) {
     return brought_[{region, partition}];
@@ -231,7 +233,6 @@ class Facts {
   void note_hint(uint32_t machine, storage::LogPosition at, const region::HintRecord& hint);
   void note_verdict(uint32_t machine, const region::DeltaRecord& record, uint32_t index);
   void decide(uint32_t index, bool superseded);
-  crdt::DotSet without_fillers(PartitionId partition, const crdt::DotSet& clock);
   void applied(Instant now, uint32_t machine, storage::LogPosition at, PartitionId partition, bool fresh);
 
   const topology::Topology& topology_;

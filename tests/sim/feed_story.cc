@@ -226,7 +226,8 @@ class FeedStory {
       return;
     }
     const region::FeedCursor before = *region::decode_feed_cursor(asked_with);
-    judge_commit(reader, crdt::minus(region::decode_feed_cursor(page.cursor)->shown, before.shown));
+    const crdt::DotSet shown = region::decode_feed_cursor(page.cursor)->shown;
+    judge_commit(reader, crdt::minus(world_.facts().without_fillers(reader.partition, shown), before.shown));
     if (page.reset == region::ResetCause::none) {
       if (earlier_region != reader.region) ++counts_["moves without a reset"];
     } else if (!has_cause(reader, page, before)) {
@@ -293,8 +294,7 @@ class FeedStory {
   void judge_commit(const Reader& reader, const crdt::DotSet& shown) {
     if (faults_.memory_was_lost() || has_damage()) return;
     shown.each([&](const Dot& dot) {
-      const bool is_lost =
-          world_.facts().find(reader.partition, dot) == nullptr || is_folded_away(reader, dot);
+      const bool is_lost = world_.facts().find(reader.partition, dot) == nullptr;
       if (count_holders(reader, dot) < world_.least_w() && !is_lost)
         fail(reader, "sees the uncommitted update " + to_string(dot));
       return true;
