@@ -482,7 +482,8 @@ void Node::withdraw() {
 void Node::begin_drain(Now now) {
   state_.now = now;
   state_.leaving = true;
-  drain_began_ = now.monotonic;
+  state_.work.load.gives_up_locks = false;
+  state_.drain_began = now.monotonic;
   state_.note(LogLevel::info, "drains in_work=" + std::to_string(router_.in_work()));
 }
 
@@ -496,7 +497,7 @@ void Node::end_notice(Now now) {
 bool Node::drained() const {
   // Two heartbeats must have told the peers that this node leaves, and no output may wait for a log sync.
   return state_.leaving && router_.in_work() == 0 && state_.work.out.gates_empty() &&
-         state_.now.monotonic - drain_began_ > Peers::kHeartbeatLocal * 2 + state_.peers.distance();
+         state_.now.monotonic - state_.drain_began > Peers::kHeartbeatLocal * 2 + state_.peers.distance();
 }
 
 void Node::checkpoint() {

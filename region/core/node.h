@@ -197,7 +197,6 @@ class Node {
   bool had_room_ = true;             // when the store was asked last
   Standing standing_seen_ = Standing::unsure;
   uint64_t seconds_ = 0;
-  Instant drain_began_;
 };
 
 }  // namespace atolldb::region

@@ -16,6 +16,7 @@
 namespace atolldb::region {
 
 namespace {
+constexpr Duration kStopAwaitsLocksFor = Duration::millis(200);
 constexpr Duration kPrepareEvery = Duration::millis(300);
 constexpr Duration kPartEvery = Duration::millis(100);
 constexpr Duration kRecountEvery = Duration::millis(500);
@@ -502,6 +503,12 @@ bool Coordinator::tick() {
                         : "nothing was done: too few replicas of the key are up for a write",
                     term_.now());
   if (handing_over() || term_.node.leaving) scheduler_.waits().interrupt_long_scripts();
+  // The requests that would end the locks may be queued at their senders, behind requests that a stopping
+  // node refuses. Its successor lets such transactions begin again, or inherits their prepared updates.
+  if (term_.node.leaving && scheduler_.waits().awaits_holder() &&
+      term_.now() - term_.node.drain_began > kStopAwaitsLocksFor + term_.node.peers.distance() * 6 &&
+      !canary("stop_awaits_locks"))
+    term_.work.load.gives_up_locks = true;
   if (handover_.is_slow(term_.now()) && !term_.node.leaving && term_.quorum.reaches() &&
       !canary("pause_awaits_queues"))
     scheduler_.waits().return_unstarted();

@@ -20,7 +20,7 @@ FrameHeader SignsOfLife::header() const {
   header.random = node_.own.random;
   header.vote = node_.own.standing == Standing::vote && !node_.own.joining;
   header.joining = node_.own.joining;
-  header.leaving = node_.leaving && work_.load.waiting == 0;
+  header.leaving = node_.leaving && (work_.load.waiting == 0 || work_.load.gives_up_locks);
   header.gives_notice = node_.unneeded && !node_.leaving;
   header.full = node_.full;
   header.disk_full = reports_full_disk(node_);

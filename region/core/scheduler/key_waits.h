@@ -126,6 +126,8 @@ class KeyWaits {
   // Returns the queues in which no request has begun to the router, so that a handover need not wait for
   // them.
   void return_unstarted();
+  // Returns whether a request may be waiting for the next request of another transaction.
+  bool awaits_holder() const { return !held_back_.empty() && !locks_.claims.empty(); }
   // Rejects the requests that time out by `due`; none has had an effect. Also ends the locks that expire.
   void expire(Errc code, const char* why, Instant due);
 

@@ -155,7 +155,8 @@ struct NodeState {
   bool has_given_notice = false;  // The region is being removed, and this node has disconnected its clients.
   bool unneeded = false;          // The topology file does not list this node, and no quorum includes it.
   bool leaving = false;
-  bool full = false;  // The node has had no room for writes for some seconds.
+  Instant drain_began;  // This is valid while `leaving` is set.
+  bool full = false;    // The node has had no room for writes for some seconds.
 
   Host host;
   Peers peers;

@@ -65,6 +65,7 @@ struct Work {
     uint64_t copy_waits = 0;          // requests that wait for copies of their writes (rule 57)
     size_t busy_partitions = 0;       // partitions that had work under way in the last tick
     bool is_expiry_behind = false;    // Writes wait for the removal of expired keys (rule 104).
+    bool gives_up_locks = false;      // This node stops, and no longer waits for its locks to end (rule 20).
     bool has_spare_capacity = false;  // MovePace::has_spare_capacity(), while partitions move
   };
   // These counters start at 0 with the process, and are reported in the status and the metrics.

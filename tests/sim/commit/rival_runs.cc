@@ -11,7 +11,12 @@ namespace {
 // Each client repeats one transaction on many partitions. The clients use the first two nodes.
 class RivalStage : public Stage {
  public:
-  explicit RivalStage(uint64_t seed) : Stage(rival_options(seed)), redis_(world), random_(seed) {
+  struct Load {
+    int keys;
+    uint64_t pause_ms_max;
+  };
+  RivalStage(uint64_t seed, Load load)
+      : Stage(rival_options(seed)), load_(load), redis_(world), random_(seed) {
     for (uint32_t client = 0; client < kClients; ++client) send(client);
   }
 
@@ -20,6 +25,7 @@ class RivalStage : public Stage {
   }
   void stop() { is_stopped_ = true; }
   void expect_progress() const { expect(running_ == 0, "a transaction is stuck:" + describe_unanswered()); }
+  void expect_no_error() const { expect(last_error_.empty(), "a transaction has failed: " + last_error_); }
 
  private:
   static constexpr uint32_t kClients = 4;
@@ -34,11 +40,12 @@ class RivalStage : public Stage {
     if (is_stopped_) return;
     Bytes lines = "MULTI\n";
     const Bytes prefix = "SET rival" + std::to_string(random_() % 2) + ":";
-    for (int key = 0; key < 40; ++key) lines += prefix + std::to_string(key) + " value\n";
+    for (int key = 0; key < load_.keys; ++key) lines += prefix + std::to_string(key) + " value\n";
     ++running_;
-    const auto send_next = [this, client](const RedisReply&) {
+    const auto send_next = [this, client](const RedisReply& reply) {
       --running_;
-      const Duration pause = Duration::millis(static_cast<int64_t>(random_() % 100));
+      if (!reply.is_done()) last_error_ = reply.error;
+      const Duration pause = Duration::millis(static_cast<int64_t>(random_() % load_.pause_ms_max));
       world.at(world.now() + pause, [this, client] { send(client); });
     };
     redis_.send(client % 2, lines + "EXEC", send_next,
@@ -69,6 +76,8 @@ class RivalStage : public Stage {
     return text;
   }
 
+  Load load_;
+  Bytes last_error_;
   RedisClient redis_;
   std::mt19937_64 random_;
   uint32_t running_ = 0;
@@ -80,13 +89,24 @@ class RivalStage : public Stage {
 }  // namespace
 
 void node_fails_under_rivals(uint64_t seed) {
-  RivalStage s(seed);
+  RivalStage s(seed, {.keys = 40, .pause_ms_max = 100});
   s.run_a_while(200);
   s.world.kill(2, false);
   s.run_a_while(500);
   s.stop();
   s.run_a_while(4'500);
   s.expect_progress();
+}
+
+void node_stops_under_rivals(uint64_t seed) {
+  RivalStage s(seed, {.keys = 5, .pause_ms_max = 2});
+  s.run_a_while(200);
+  s.world.drain(2);
+  s.run_a_while(100);
+  s.stop();
+  s.run_a_while(1'200);
+  s.expect_progress();
+  s.expect_no_error();
 }
 
 }  // namespace atolldb::sim

@@ -427,6 +427,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: early sender", [](uint64_t seed) { unguarded_record_is_superseded(seed, false); }},
       {"two phases: inquiry under a lock", inquiry_meets_rival},
       {"two phases: rivals", node_fails_under_rivals},
+      {"two phases: rivals and a stop", node_stops_under_rivals},
       {"two phases: deposed", deposed_coordinator_inquires},
       {"two phases: move", move_loses_its_destination},
       {"two phases: two destinations", move_loses_second_destination},
