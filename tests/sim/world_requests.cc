@@ -25,7 +25,9 @@ void World::request(uint32_t i, region::Request&& request, OnResponse&& done, By
   // A stretched cluster refuses unguarded writes.
   const auto guarding = options_.stretched ? region::Guarding::all : region::Guarding::all_but_plain_sets;
   if (guards_writes_ && !request.id && region::should_guard(request, guarding)) request.by_user = true;
-  if (options_.clones && running(clone_of(i)) && (correlation % 2 == 0 || !running(i))) i = clone_of(i);
+  // A clone's own Redis port also sends requests, for the transactions that other nodes forward to it.
+  const bool has_clone = options_.clones && i < clone_of(0) && running(clone_of(i));
+  if (has_clone && (correlation % 2 == 0 || !running(i))) i = clone_of(i);
   if (!running(i)) {
     at(now_ + options_.network.local_delay, [done = std::move(done)] { done(nullptr); });
     return;
