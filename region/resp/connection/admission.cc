@@ -90,7 +90,9 @@ bool Admission::follows_all(const Command* command, const std::vector<BytesView>
   if (command->has(Command::kSetsQuorum) || follows_for_messages(*command, pipeline)) return true;
   if (command->control == Control::token && pipeline.has_open_read()) return true;
   if (pipeline.sole_group() && follows_pipelined_exec(*command, words, pipeline, node_)) return true;
-  if (joins_pipeline(*command, words, session, node_)) return false;
+  if (node_.stretched && command->routine != nullptr &&
+      way_of(*command, words, session, node_, true) == Way::joined)
+    return false;
   if (pipeline.may_hold_requests() && (command->has(Command::kBlocks) || command->control == Control::reset))
     return true;
   if (command->routine == nullptr) return false;

@@ -72,6 +72,25 @@ bool may_be_open_read(const Command& command, const std::vector<BytesView>& word
          node.cluster_has(Ability::transactions);
 }
 
+// An older coordinator would let a joined command take the item that its bundle has pushed for a blocked
+// client.
+bool may_be_joined(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                   const Node& node) {
+  if (!node.stretched || command.routine == nullptr || session.tracking ||
+      !node.cluster_has(Ability::bundled_pops) || command.has(Command::kScript) || is_atolls_own(command))
+    return false;
+  // The ranges of these two types and XTRIM count as one step, but ask again if they are long.
+  const bool may_page =
+      command.is_in("stream") || (command.has(Command::kReadOnly) && command.is_in("sorted-set"));
+  if (command.has(Command::kOneStep) && !may_page) return false;
+  const auto is_block = [](BytesView word) { return equals(word, "block"); };
+  if (command.has(Command::kBlocks) && (!command.is_in("stream") || std::ranges::any_of(words, is_block)))
+    return false;
+  return (command.has(Command::kReadOnly | Command::kIsolated) || may_write_in_pipeline(command, words)) &&
+         Transaction::bytes_of(words) <= kOneRequestBytesMax &&
+         key_of_sole_group(command, words, session.database, node.placement).has_value();
+}
+
 }  // namespace
 
 // Blocking pops send transactions by themselves.
@@ -82,7 +101,7 @@ Way way_of(const Command& command, const std::vector<BytesView>& words, const Se
   const auto lone_if_possible = [&] {
     return can_be_lone(command, words, session, node) ? Way::lone : Way::direct;
   };
-  if (is_pipelined && joins_pipeline(command, words, session, node)) return Way::joined;
+  if (is_pipelined && may_be_joined(command, words, session, node)) return Way::joined;
   if (!session.write_checks.empty()) return Way::group;
   if (command.has(Command::kIsolated)
           ? node.placement.by_slots
@@ -122,25 +141,6 @@ void make_patient(region::Request& request, const Session& session) {
   // A commit across groups keeps its other locks while it waits for a lost request.
   if (region::arg::HasCommitStep::of(request)) return;
   if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
-}
-
-// An older coordinator would let a joined command take the item that its bundle has pushed for a blocked
-// client.
-bool joins_pipeline(const Command& command, const std::vector<BytesView>& words, const Session& session,
-                    const Node& node) {
-  if (!node.stretched || command.routine == nullptr || session.tracking ||
-      !node.cluster_has(Ability::bundled_pops) || command.has(Command::kScript) || is_atolls_own(command))
-    return false;
-  // The ranges of these two types and XTRIM count as one step, but ask again if they are long.
-  const bool may_page =
-      command.is_in("stream") || (command.has(Command::kReadOnly) && command.is_in("sorted-set"));
-  if (command.has(Command::kOneStep) && !may_page) return false;
-  const auto is_block = [](BytesView word) { return equals(word, "block"); };
-  if (command.has(Command::kBlocks) && (!command.is_in("stream") || std::ranges::any_of(words, is_block)))
-    return false;
-  return (command.has(Command::kReadOnly | Command::kIsolated) || may_write_in_pipeline(command, words)) &&
-         Transaction::bytes_of(words) <= kOneRequestBytesMax &&
-         key_of_sole_group(command, words, session.database, node.placement).has_value();
 }
 
 bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words) {

@@ -70,7 +70,7 @@ void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
   c.is_buffered = site == RunsOn::locked_keys;
   if (site != RunsOn::coordinator) return c.run(command.routine(c, node));
   if (!c.session->write_checks.empty()) return c.run(run_checked(c, node));
-  // Only a removal that has joined a pipeline (joins_pipeline()) runs here with one key.
+  // Only a removal that has joined a pipeline (Way::joined) runs here with one key.
   const bool removes_items = command.has(Command::kWrite) && !may_name_several_keys(command) &&
                              !command.has(Command::kPops | Command::kBlocks | Command::kOnConsumers) &&
                              (command.is_in("sorted-set") || command.is_in("stream"));

@@ -100,8 +100,8 @@ bool splits_after(const Conversation& c, const Response& response) {
   return c.calls_each_group ? command.has(Command::kClears) : !may_name_several_keys(command);
 }
 
-// The delete of a single key has no size limit (rule 90), and neither has a removal in portions. A store
-// goes on as its ordinary coroutine, as it does when it is sent alone (lone_command.h).
+// A refused command goes on as Way::direct, as a lone command does (lone_command.h). The delete of a single
+// key has no size limit (rule 90), and neither has a removal in portions.
 Task<> run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
   // The rights have been checked, and the user may only read some of the keys.
@@ -109,21 +109,8 @@ Task<> run_at_coordinator(Conversation& c, const Node& node) {
   Response response = co_await c.ask_replies(call);
   c.who = user;
   if (!splits_after(c, response)) co_return write_last_reply(c, std::move(response));
-  if (const Command& command = *find_command(c.words.front()); !command.has(Command::kEachKey)) {
-    c.is_part = true;
-    co_await command.routine(c, node);
-    co_return;
-  }
-  int64_t deleted = 0;
-  for (size_t at = 1; at < c.words.size(); ++at) {
-    response = co_await c.ask(request_of(Op::del, c.words[at]));
-    if (response.outcome != region::Outcome::done && deleted > 0)
-      response = region::uncertain(response.code, "done for the first " + std::to_string(at - 1) +
-                                                      " keys, and the next has failed: " + response.message);
-    if (c.failed(response)) co_return;
-    deleted += response.number;
-  }
-  c.reply.integer(deleted);
+  c.is_part = true;
+  co_await find_command(c.words.front())->routine(c, node);
 }
 
 Task<> run_checked(Conversation& c, const Node& node) {
