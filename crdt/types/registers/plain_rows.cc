@@ -100,14 +100,14 @@ std::optional<PlainTotal> read_plain_total(Reader& reader) {
 }
 
 std::optional<TotalRow> read_total_row(BytesView row) {
-  constexpr BytesView kEmptyArray("\x90", 1);
+  constexpr BytesView kNoEntries("\x90", 1);
   Reader reader(row);
   if (!reader.try_raw(kPlainRowHead)) return std::nullopt;
-  const bool has_total = !reader.try_raw(kEmptyArray);
+  const bool has_total = !reader.try_raw(kNoEntries);
   const std::optional<PlainTotal> live = has_total ? read_plain_total(reader) : std::nullopt;
   if (has_total && !live) return std::nullopt;
   const std::optional<Baseline> baseline = read_baseline(reader);
-  if (!reader.ok() || reader.rest() != kEmptyArray) return std::nullopt;
+  if (!reader.ok() || reader.rest() != kNoEntries) return std::nullopt;
   Register shown;
   if (live) shown.count({.started = live->started, .sum = live->sum}, baseline);
   return TotalRow{live, baseline.has_value(), shown.sum};
