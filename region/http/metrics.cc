@@ -432,6 +432,11 @@ void add_node(Families& families, const json& status) {
                  status.contains("backup_age_ms") && status["backup_age_ms"].is_number()
                      ? number(status, "backup_age_ms") / 1000
                      : std::numeric_limits<double>::infinity());
+  const auto folders =
+      status.value("backups", nlohmann::json::object()).value("folders", nlohmann::json::array());
+  families.gauge("atoll_backups_behind", "Backups that are behind, or whose process has stopped reporting.",
+                 static_cast<double>(std::ranges::count_if(
+                     folders, [](const auto& folder) { return folder.value("state", "ok") != "ok"; })));
   families.gauge("atoll_clock_ahead_seconds",
                  "How far this node's wall clock is ahead of the time on which the cluster has agreed.",
                  number(status, "clock_ahead_ms") / 1000);

@@ -24,6 +24,34 @@ uint64_t read_boot_id() {
   offsets << std::ifstream("/proc/self/timens_offsets").rdbuf();
   return boot.str().empty() ? 0 : crdt::hash_of(boot.str(), offsets.str()).low;
 }
+
+Result<backups::Host> backup_host_of(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
+  const std::string path = options.data_directory + "/backups";
+  const auto body = read_whole(path, "remove this file; the node then fetches it from the other nodes");
+  if (!body) return body.error();
+  auto kept = *body ? backups::decode_state(**body) : backups::State();
+  if (!kept) return {Errc::corrupt, path + ": " + kept.error().message};
+  daemon.backup_process = std::make_unique<BackupProcess>(log, [&options, &daemon] {
+    std::vector<std::string> words{
+        "--topology=" + options.data_directory + "/" + topology::kCurrentTopologyFile,
+        "--region=" + daemon.topology.region(daemon.self->region).name,
+        "--writer-node=" + std::to_string(raw(daemon.self->number))};
+    if (!daemon.access->latest()->is_open()) words.push_back("--key=" + key_path(options));
+    return words;
+  });
+  return backups::Host{.kept = *std::move(kept),
+                       .keep =
+                           [&options, path](const backups::State& state) {
+                             return write_with_reserve(options.data_directory, path, encode_state(state),
+                                                       0600);
+                           },
+                       .adopt =
+                           [&daemon](const backups::Setting& setting) {
+                             if (std::exchange(daemon.takes_backups, setting.is_on()) != setting.is_on())
+                               admit_roots(daemon);
+                           },
+                       .writer = daemon.backup_process.get()};
+}
 }  // namespace
 
 uint64_t entropy() {
@@ -126,6 +154,9 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
       std::make_unique<StoredTrail>(options.data_directory, daemon.self->name,
                                     daemon.topology.region(daemon.self->region).name, entropy(), log);
   config.trail = daemon.trail = &daemon.stored_trail->trail();
+  auto backup_host = backup_host_of(options, log, daemon);
+  if (!backup_host) return {{ExitCode::data_directory, backup_host.error().message}};
+  config.backups = *std::move(backup_host);
   daemon.engine = std::make_unique<node::Engine>(config, daemon.kept.revision, *daemon.store, log);
   const Status started = daemon.engine->start(system_now());
   if (!started && started.error().code == Errc::corrupt)

@@ -16,13 +16,7 @@
 #include "wan/io/curve_keys.h"
 
 namespace atolldb::region {
-namespace {
-
-std::string key_path(const DaemonOptions& options) {
-  return options.secret_key_file.empty() ? options.data_directory + "/node.key" : options.secret_key_file;
-}
-
-}  // namespace
+namespace {}  // namespace
 
 Refusal find_settings(const DaemonOptions& options, Daemon& daemon) {
   if (options.settings_file.empty()) return std::nullopt;
@@ -35,6 +29,10 @@ Refusal find_settings(const DaemonOptions& options, Daemon& daemon) {
       return {{ExitCode::usage, options.settings_file + ": " + name + ": " + local.error().message}};
   daemon.settings = std::move(*settings);
   return std::nullopt;
+}
+
+std::string key_path(const DaemonOptions& options) {
+  return options.secret_key_file.empty() ? options.data_directory + "/node.key" : options.secret_key_file;
 }
 
 std::string secret_key_of(const DaemonOptions& options) {
@@ -93,8 +91,11 @@ Refusal read_certificate_files(EventLog& log, Daemon& daemon) {
 void admit_roots(Daemon& daemon) {
   std::vector<User> roots;
   roots.reserve(daemon.topology.nodes.size());
-  for (const topology::Node& node : daemon.topology.nodes)
+  for (const topology::Node& node : daemon.topology.nodes) {
     roots.push_back(root_of_node(node.name, node.public_key));
+    // The writer of the cluster's backup authenticates with its node's key.
+    if (daemon.takes_backups) roots.back().read = {{.text = {}, .all_that_begin_so = true}};
+  }
   std::vector<JoiningRoot> joining;
   // A machine that has claimed an invitation adds its own node to the topology (rule 62).
   for (const topology::Invitation& invitation : claimed_invitations(daemon.revision, system_now().wall_ms)) {

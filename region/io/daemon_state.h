@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "region/io/backup_process.h"
 #include "region/io/config/kept_topology.h"
 #include "region/io/config/settings.h"
 #include "region/io/config/start_file.h"
@@ -83,6 +84,8 @@ struct Daemon {
   std::unique_ptr<HttpServer> http;
   http::Meter meter;
   Duration idle_time;  // of the event loop
+  std::unique_ptr<BackupProcess> backup_process;
+  bool takes_backups = false;
   std::unique_ptr<node::Engine> engine;
 };
 
@@ -92,6 +95,7 @@ using Refusal = std::optional<std::pair<ExitCode, std::string>>;
 // -- daemon_files.cc
 
 Refusal find_settings(const DaemonOptions& options, Daemon& daemon);
+std::string key_path(const DaemonOptions& options);
 // Returns an empty string if the key cannot be read.
 std::string secret_key_of(const DaemonOptions& options);
 // The key is checked before the store opens, because opening assigns the data directory to this node.

@@ -8,6 +8,7 @@
 #include "region/core/state/value_share.h"
 #include "region/node/admission.h"
 #include "region/node/audit_port.h"
+#include "region/node/backup_port.h"
 #include "region/node/console_report.h"
 #include "region/node/copy_waits.h"
 #include "region/node/departures.h"
@@ -63,7 +64,8 @@ class Engine::Impl {
         subscriptions(config.subscriptions),
         broker(service_port, *subscriptions),
         tracking_port(node, config.tracker),
-        races(node, streams, config.reports_races) {
+        races(node, streams, config.reports_races),
+        backups(node.state(), service_port, config.backups) {
     node.host() = config.host;
     if (config.trail != nullptr)
       audit_port = std::make_unique<AuditPort>(node.state(), service_port, *config.trail);
@@ -127,6 +129,8 @@ class Engine::Impl {
         return ok();
       case services::message_type::users:
         return users.handle_message(from, bytes);
+      case services::message_type::backups:
+        return backups.handle_message(bytes);
       case services::message_type::published:
       case services::message_type::interests:
       case services::message_type::receipt:
@@ -232,7 +236,8 @@ class Engine::Impl {
   std::string status() {
     return status_json(node, streams, reach, detours, health, readiness, departures, cuts, broker, users,
                        races.records(), databases, copy_waits.recent_fault(),
-                       audit_port ? audit_port->last_backup_ms() : 0);
+                       std::max(audit_port ? audit_port->last_backup_ms() : 0, backups.restorable_ms()),
+                       backups);
   }
 
   // Some clients ask for the key counts whenever they connect, so the counts are cached for a second.
@@ -296,6 +301,9 @@ class Engine::Impl {
   }
   // The client port records the event, because it knows the sender.
   static void accept_report(const region::Request& /*request*/, region::Response& /*response*/) {}
+  void answer_backups(const region::Request& request, region::Response& response) {
+    response = backups.handle_request(request);
+  }
   void answer_users(const region::Request& request, region::Response& response) const {
     users.read(request, response);
   }
@@ -432,6 +440,7 @@ class Engine::Impl {
   pubsub::Broker broker;
   TrackingPort tracking_port;
   RaceDetector races;
+  BackupPort backups;
   EventSetting event_setting{node, service_port};
   Notifier notifier{node, broker};
   std::unique_ptr<AuditPort> audit_port;
@@ -587,6 +596,7 @@ void Engine::handle_tick(Now now) {
   impl_->health.tick();
   impl_->readiness.tick();
   impl_->databases.tick();
+  impl_->backups.handle_tick();
   if (impl_->audit_port) impl_->audit_port->handle_tick();
 }
 

@@ -26,6 +26,7 @@
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/request/request_script.h"
+#include "region/services/backups/backup_host.h"
 #include "region/services/pubsub/subscriptions.h"
 #include "region/services/users/users_host.h"
 #include "storage/interface/store.h"
@@ -102,6 +103,7 @@ struct EngineConfig {
   // What protects the node's client ports. Without a value, the node serves whatever its peers require.
   std::optional<region::Protection::Start> protection = {};
   region::UsersHost users = {};
+  backups::Host backups = {};
   // What the node's Redis clients have subscribed to.
   std::shared_ptr<const pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   // Returns the counters of the requests that the node has served, as a JSON object or an empty string.

@@ -321,7 +321,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                         const wan::Detours& detours, const Health& health, Readiness& readiness,
                         Departures& departures, const Cuts& cuts, const pubsub::Broker& broker,
                         const UsersPort& users, const RaceRecords& races, const DatabaseReport& databases,
-                        const std::string& wait_fault, uint64_t last_backup_ms) {
+                        const std::string& wait_fault, uint64_t last_backup_ms, const BackupPort& backups) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.agreed_time_ms();
   uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, conflicts_lost = 0,
@@ -494,6 +494,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"copy_waits_fault", wait_fault},
       {"undecided_transaction", undecided_transaction(node)},
       {"backup_age_ms", last_backup_ms == 0 ? json() : json(now_ms - std::min(now_ms, last_backup_ms))},
+      {"backups", backups.status()},
       {"stream_entries_late", state.held.rows.late_items()},
       {"conflicts_dropped", state.work.counted.conflicts_dropped},
       {"conflicts_open", conflicts_open},

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "region/core/node.h"
+#include "region/node/backup_port.h"
 #include "region/node/cuts.h"
 #include "region/node/database_report.h"
 #include "region/node/departures.h"
@@ -23,7 +24,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                         const wan::Detours& detours, const Health& health, Readiness& readiness,
                         Departures& departures, const Cuts& cuts, const pubsub::Broker& broker,
                         const UsersPort& users, const RaceRecords& races, const DatabaseReport& databases,
-                        const std::string& wait_fault, uint64_t last_backup_ms);
+                        const std::string& wait_fault, uint64_t last_backup_ms, const BackupPort& backups);
 std::string digest_json(region::Node& node);
 std::string inspect_json(region::Node& node, KeyView key);
 // The same with long values and collections shortened, so that the report can be sent between regions.

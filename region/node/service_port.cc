@@ -49,6 +49,8 @@ ServicePort::Peer ServicePort::describe(const region::Peer& peer) const {
           .reachable = peer.up,
           .keeps_users = has_feature(peer, region::Feature::cluster_users),
           .keeps_trail = has_feature(peer, region::Feature::audit_trail),
+          .keeps_backups = has_feature(peer, region::Feature::cluster_backups),
+          .region = node_.state().region_of(peer.node),
           .delay = peer.delay.round_trip(node_.state().now.monotonic),
           .distance = node_.state().peers.distance()};
 }

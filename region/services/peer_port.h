@@ -28,7 +28,9 @@ class PeerPort {
     // exchanged with such a process, because it needs them before it admits clients.
     uint32_t heard_process = 0;
     bool reachable = false;
-    bool keeps_users = true, keeps_trail = true;  // Older versions lack these services.
+    // Older versions lack these services.
+    bool keeps_users = true, keeps_trail = true, keeps_backups = true;
+    RegionId region{};
     Duration delay = {};     // A message and its reply may be queued on a slow link for so long.
     Duration distance = {};  // This is the round trip between the sites of this node's region.
   };

@@ -47,7 +47,7 @@ SUB_FOLDERS = {
              "types/strings", "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists",
              "types/streams", "types"],
     "storage": ["interface", "files", "log", "tables"],
-    "region/services": ["slow", "feed", "audit", "users", "pubsub", "tracking", "diagnosis"],
+    "region/services": ["slow", "feed", "audit", "backups", "users", "pubsub", "tracking", "diagnosis"],
     "region/core": ["formats", "cluster", "state", "clocks", "replica", "operations", "quorum", "commit", "scheduler",
                     "scheduler/older", "coordinator", "routing", "repair", "healing"],
     "region/node": ["events", "races"],

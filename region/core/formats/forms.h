@@ -94,6 +94,7 @@ enum class Feature : uint8_t {
   passed_uses = 17,      // Followers tell coordinators which keys of caches they have read (rule 106).
   resumed_syncs = 17,  // Senders hold their logs for a sync, which resumes after a restart (rules 113, 115).
   transaction_stamps = 17,  // A transaction has one timestamp, and orders its moves (rules 117 and 118).
+  cluster_backups = 17,     // The cluster runs and watches its backups (rule 120).
   wide_updates = 17,        // The groups of a partition take part in a commit together (rule 108).
 };
 

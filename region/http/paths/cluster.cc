@@ -140,6 +140,7 @@ Answer cluster_answer(Gathered& cluster) {
       {"partitions", cluster.topology.placement.partitions},
       {"complete", std::ranges::count(cluster.nodes, ReportState::awaited, &Gathered::Node::state) == 0},
       {"backup_age_ms", found.backup_age_ms ? OrderedJson(*found.backup_age_ms) : OrderedJson()},
+      {"backups", found.backups},
       {"findings", findings_json(found.findings)},
       {"regions", regions_json(cluster.topology)},
       {"databases", diagnosis::databases_json(found.databases)},

@@ -41,11 +41,11 @@ void note_followed(KeptTopology& kept, uint64_t file_hash) {
   if (kept.followed.size() > kFollowedMax) kept.followed.erase(kept.followed.begin());
 }
 
-Status write_whole(const std::string& path, BytesView body) {
+Status write_whole(const std::string& path, BytesView body, unsigned mode) {
   Bytes bytes;
   append_big_endian(bytes, checksum(body), kHashBytes);
   bytes += body;
-  return storage::replace_file(path, bytes, {.reason = storage::reason_of});
+  return storage::replace_file(path, bytes, {.mode = mode, .reason = storage::reason_of});
 }
 
 Result<std::optional<Bytes>> read_whole(const std::string& path, const char* remedy) {
@@ -120,8 +120,9 @@ Result<std::optional<KeptTopology>> kept_topology(const std::string& data_direct
   return std::optional(std::move(*kept));
 }
 
-Status write_with_reserve(const std::string& data_directory, const std::string& path, BytesView body) {
-  return write_from_room(data_directory, [&] { return write_whole(path, body); });
+Status write_with_reserve(const std::string& data_directory, const std::string& path, BytesView body,
+                          unsigned mode) {
+  return write_from_room(data_directory, [&] { return write_whole(path, body, mode); });
 }
 
 Status keep_vote(const std::string& data_directory, const FileVote& vote) {

@@ -24,7 +24,7 @@ struct KeptTopology {
 };
 
 // Replaces a file with a checksum atomically: after a power cut it has either its old or its new content.
-Status write_whole(const std::string& path, BytesView body);
+Status write_whole(const std::string& path, BytesView body, unsigned mode = 0640);
 // Returns nothing if the file does not exist. The error for a damaged file ends with `remedy`.
 Result<std::optional<Bytes>> read_whole(const std::string& path, const char* remedy);
 
@@ -41,7 +41,8 @@ Status keep_topology(const std::string& data_directory, const KeptTopology& kept
 Result<std::optional<KeptTopology>> kept_topology(const std::string& data_directory);
 
 // Works like write_whole(). On a full disk, it uses the room that is held for the topology.
-Status write_with_reserve(const std::string& data_directory, const std::string& path, BytesView body);
+Status write_with_reserve(const std::string& data_directory, const std::string& path, BytesView body,
+                          unsigned mode = 0640);
 
 // Writes the revision as a topology file into the data directory, for operators and the `atoll` command. The
 // node never writes the file with which it was started, because that file may be read-only, or be in the

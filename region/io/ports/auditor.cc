@@ -7,6 +7,7 @@
 #include "region/request/arguments.h"
 #include "region/request/request_codec.h"
 #include "region/resp/dispatch/command.h"
+#include "region/services/backups/backup_state.h"
 #include "region/services/users/user_set.h"
 #include "topology/wording.h"
 
@@ -159,6 +160,11 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
       for (std::string& text : describe_user_request(request))
         record_if_done(accepted.client, {.kind = audit::Kind::users, .actor = actor, .text = std::move(text)},
                        request.op == Op::export_users);
+      break;
+    case Op::set_backup:
+      if (const auto setting = backups::decode_setting(request.value))
+        control(setting->is_on() ? "started the cluster's backup to " + setting->location
+                                 : "stopped the cluster's backup");
       break;
     case Op::set_event_flags:
       control("set notify-keyspace-events to '" + request.value + "'");

@@ -239,7 +239,7 @@ void AccessSource::add_roots(int64_t now_s) {
   do {
     for (User& root : roots) {
       root.write = anonymous.write;
-      root.read = anonymous.read;
+      if (root.read.empty()) root.read = anonymous.read;
       root.channels = anonymous.channels;
       root.commands = anonymous.commands;
       root.regions = anonymous.regions;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/services/diagnosis/backups.h"
 #include "region/services/diagnosis/checks.h"
 #include "region/services/diagnosis/databases.h"
 #include "region/services/diagnosis/incidents.h"
@@ -50,6 +51,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   out.fails = std::ranges::any_of(unserved.regions, &Unserved::OfRegion::refuses_requests) ||
               std::ranges::any_of(nodes, [](const auto& node) { return node.contains("unreachable"); });
   out.backup_age_ms = find_backup_age(nodes);
+  out.backups = survey_backups(nodes);
   out.databases = survey_databases(topology.placement, nodes);
   const SiteSurvey survey = survey_sites(topology, nodes);
   out.stretched = sites_json(survey);
@@ -82,6 +84,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
       "Check the network cards, cables and routes of these machines.");
   add(Severity::warning, find_undecided_transactions(nodes),
       "The keys are unlocked as soon as both partitions have a quorum. Start the stopped nodes.");
+  add(Severity::warning, find_late_backups(out.backups));
   add(Severity::warning, find_weak_writes(nodes));
   add(Severity::warning, find_races(nodes));
   add(Severity::warning, find_database_troubles(topology.placement, nodes));

@@ -48,6 +48,7 @@ struct Diagnosis {
   std::optional<uint64_t> backup_age_ms;  // This is the age of the latest backup of all keys.
   bool fails = false;                     // Whether `atoll status` exits with an error.
   nlohmann::ordered_json stretched;       // See sites_json().
+  nlohmann::ordered_json backups;         // See survey_backups().
   std::vector<DatabaseSummary> databases;
 };
 

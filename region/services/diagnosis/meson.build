@@ -1,5 +1,6 @@
 diagnosis_lib = static_library('diagnosis',
   'access_remarks.cc',
+  'backups.cc',
   'changes.cc',
   'clocks.cc',
   'cross_slot.cc',

@@ -208,6 +208,24 @@ void print_other_cluster(const Json& other) {
             << "; see `atoll status -t " << text_of(other, "topology_file") << "`\n";
 }
 
+// Returns false if the cluster runs no backup by itself.
+bool print_own_backup(const Json& folders) {
+  const auto own =
+      std::ranges::find_if(folders, [](const Json& one) { return one.value("by_cluster", false); });
+  if (own == folders.end()) return false;
+  const Json writer = own->value("writer", Json()), age = own->value("restorable_age_ms", Json());
+  const Json first = own->value("first_restorable_ms", Json());
+  std::cout << "backup: " << printable(own->value("location", ""))
+            << (own->value("encrypted", false) ? ", encrypted" : "")
+            << (writer.is_string() ? ", by " + writer.get<std::string>() : "");
+  if (age.is_number())
+    std::cout << "; can restore " << (first.is_number() ? time_of(first) + " " : "") << "until "
+              << rounded_duration(age) << " ago\n";
+  else
+    std::cout << "; the first backup is not complete\n";
+  return true;
+}
+
 int run_status(const Globals& globals) {
   const auto known = load_cluster(globals);
   if (!known) return report("status", known.error());
@@ -234,6 +252,7 @@ int run_status(const Globals& globals) {
                       {"databases", diagnosis::databases_json(found.databases)},
                       {"unserved", found.unserved},
                       {"backup_age_ms", found.backup_age_ms ? Json(*found.backup_age_ms) : Json()},
+                      {"backups", found.backups},
                       {"differences", diagnosis::find_lasting_differences(nodes)},
                       {"races", diagnosis::recent_races(nodes)},
                       {"conflicts_open", diagnosis::open_conflicts(nodes)},
@@ -254,7 +273,9 @@ int run_status(const Globals& globals) {
     if (std::ranges::any_of(nodes, [&](const Json& node) { return text_of(node, "topology") == file; }))
       std::cout << "cluster " << topology.cluster << ": " << topology::describe_placement(topology.placement)
                 << "\n";
-    if (std::ranges::any_of(nodes, [](const Json& node) { return node.contains("backup_age_ms"); }))
+    const bool has_own_backup = print_own_backup(found.backups);
+    if (!has_own_backup &&
+        std::ranges::any_of(nodes, [](const Json& node) { return node.contains("backup_age_ms"); }))
       std::cout << "last backup: "
                 << (found.backup_age_ms ? span_text(*found.backup_age_ms) + " ago" : "none recorded") << "\n";
     for (const diagnosis::Finding& finding : found.findings) {

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include "tools/atoll/transfer/backup/cluster_backup.h"
 #include "tools/atoll/transfer/cluster/backup_command.h"
 
 namespace atolldb::tools {
@@ -51,7 +52,7 @@ void register_backup_inspection(CLI::App& parent, Globals& globals) {
   verify.app.add_flag("--json", globals.json, "Print JSON instead of text");
 }
 
-void register_backup_encryption(BackupCommand& parent, Globals& globals) {
+void add_encrypt_to(BackupCommand& parent) {
   const auto take = [&recipients = parent.arguments().recipients](const std::vector<std::string>& texts) {
     for (const std::string& text : texts) {
       const auto key = BackupPublicKey::parse(text);
@@ -65,7 +66,38 @@ void register_backup_encryption(BackupCommand& parent, Globals& globals) {
           "--encrypt-to", take, "Encrypt to this public key from `atoll backup keygen`; may be repeated")
       ->type_name("KEY")
       ->allow_extra_args(false);
+}
 
+// `atoll backup` and `atoll backup start` share these options.
+void add_content_options(BackupCommand& command) {
+  backup::Arguments& arguments = command.arguments();
+  command.app.add_flag("--users", arguments.with_users,
+                       "Include the users that the cluster keeps; needs the permission backup-users");
+  command.app.add_flag("--caches", arguments.with_caches, "Include the databases that are caches");
+  command.add_span("--keep", arguments.keep_ms,
+                   "Remove backups that are older than this, such as 14d, unless a newer backup needs them");
+  command.app.add_flag("-y,--yes", arguments.yes, "Do not ask before --keep removes most of the backups");
+  add_encrypt_to(command);
+}
+
+void register_cluster_backup(CLI::App& parent, Globals& globals) {
+  BackupCommand start(parent, globals, "backup start",
+                      "Let the cluster back itself up continuously, or change that backup",
+                      backup::run_start);
+  start.app
+      .add_option("LOCATION", start.arguments().path, "The folder of the backups, as s3://BUCKET/FOLDER")
+      ->required();
+  start.add_span("--every", start.arguments().every_ms,
+                 "Take a full or incremental backup at this interval (default: 1h)");
+  add_content_options(start);
+  BackupCommand stop(parent, globals, "backup stop", "End the backup that the cluster runs by itself",
+                     backup::run_stop);
+  BackupCommand forget(parent, globals, "backup forget",
+                       "Remove the backups that no longer run from `atoll status`", backup::run_forget);
+  for (BackupCommand* command : {&start, &stop, &forget}) command->add_control_options();
+}
+
+void register_backup_encryption(BackupCommand& parent, Globals& globals) {
   BackupCommand keygen(parent.app, globals, "backup keygen",
                        "Create a secret key for encrypted backups, and print its public key",
                        backup::run_keygen);
@@ -90,22 +122,20 @@ void register_backup_command(CLI::App& app, Globals& globals) {
                   "The folder of the backups, s3://BUCKET/FOLDER, or - for standard output")
       ->type_name("DIR");
   command.app.add_flag("--full", arguments.full, "Take a full backup, even if an increment is possible");
-  command.app.add_flag("--users", arguments.with_users,
-                       "Include the users that the cluster keeps; needs the permission backup-users");
   command.app.add_flag("--follow", arguments.follow,
                        "Keep running, and save the changes of every second for `atoll restore --at`");
   command.add_span("--every", arguments.every_ms,
                    "Keep running, and take a backup at this interval, such as 5m (with --follow: 1h)");
-  command.add_span("--keep", arguments.keep_ms,
-                   "Remove backups that are older than this, such as 14d, unless a newer backup needs them");
-  CLI::Option* const metrics = command.app
-                                   .add_option("--metrics-file", arguments.metrics_file,
-                                               "Write the outcome to this file, for node_exporter")
-                                   ->type_name("FILE");
-  command
-      .add_span("--overdue-after", arguments.overdue_after_ms,
-                "The age at which the alert calls a backup overdue (default: three intervals, or else 26h)")
-      ->needs(metrics);
+  add_content_options(command);
+  // Nodes pass these hidden options to the writer of the cluster's backup.
+  command.app.add_option("--setting", arguments.setting)->group("");
+  command.app.add_option("--writer-node", arguments.writer_node)->group("");
+  command.app
+      .add_option("--metrics-file", arguments.metrics_file,
+                  "Write the outcome to this file, for node_exporter")
+      ->type_name("FILE");
+  command.add_span("--overdue-after", arguments.overdue_after_ms,
+                   "The age at which a backup is overdue (default: three intervals, or else 26h)");
   command.app
       .add_option("--nice", arguments.nice,
                   "Run with at least this nice value, so that nodes on this machine go first")
@@ -121,6 +151,7 @@ void register_backup_command(CLI::App& app, Globals& globals) {
     check_backup_target(arguments);
     if (arguments.follow && arguments.every_ms == 0) arguments.every_ms = kFollowerBacksUpEveryMs;
   });
+  register_cluster_backup(command.app, globals);
   register_backup_inspection(command.app, globals);
   register_backup_encryption(command, globals);
 }

@@ -1,12 +1,17 @@
 #include "tools/atoll/transfer/backup/continuous_backup.h"
 
+#include <sys/prctl.h>
+
 #include <algorithm>
+#include <csignal>
 #include <cstdlib>
+#include <fstream>
 #include <future>
 #include <utility>
 
 #include "region/request/request_token.h"
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/backup/backup_reporter.h"
 #include "tools/atoll/transfer/backup/cluster_watch.h"
 #include "tools/atoll/transfer/backup/feed_changes.h"
 #include "tools/atoll/transfer/backup/metrics_file.h"
@@ -21,7 +26,8 @@ namespace {
 
 // A mark is written when the oldest complete page has become so much newer.
 constexpr Duration kMarkStep = Duration::millis(250), kFeedWait = Duration::millis(100);
-constexpr Duration kMetricsEvery = Duration::seconds(5), kLagWarningAfter = Duration::seconds(5);
+constexpr Duration kMetricsEvery = Duration::millis(backups::kReportEveryMs),
+                   kLagWarningAfter = Duration::seconds(5);
 constexpr Duration kAuditEvery = Duration::seconds(600), kFilesCheckedEvery = Duration::seconds(1);
 constexpr Duration kPartEvery = Duration::seconds(1), kPartsMergedEvery = Duration::seconds(300);
 constexpr uint64_t kFirstPauseMs = 1'000, kPauseMsMax = 60'000;
@@ -47,8 +53,9 @@ Status check_backup_checksum(const std::string& path) {
   return file ? ok() : file.error();
 }
 
-// Returns the files of the chain that ends with this backup.
-Result<std::vector<WatchedFile>> watch_chain(const std::string& path, const std::string& sha256) {
+// Returns the files of the chain that ends with this backup. `first_ms` gets the end of the oldest backup.
+Result<std::vector<WatchedFile>> watch_chain(const std::string& path, const std::string& sha256,
+                                             uint64_t& first_ms) {
   const auto folder = Folder::read(path);
   if (!folder) return folder.error();
   const std::vector<Folder::Entry>& entries = folder->entries();
@@ -56,6 +63,7 @@ Result<std::vector<WatchedFile>> watch_chain(const std::string& path, const std:
     return {Errc::not_found, "the backup that was just written to " + path + " is gone or damaged"};
   const auto first = folder->first_of_chain(entries.size() - 1);
   if (!first) return first.error();
+  first_ms = entries.front().envelope ? entries.front().envelope->summary.ended_ms : 0;
   std::vector<WatchedFile> files;
   for (size_t i = *first; i < entries.size(); ++i)
     files.emplace_back(entries[i].path, entries[i].envelope->file_bytes, check_backup_checksum);
@@ -199,6 +207,7 @@ class Recording {
     const Result<Envelope> backup = backup_.get();
     metrics_.note(backup);
     metrics_due_ = {};
+    backup_error_ = backup ? "" : public_text_of(backup.error());
     if (backup) {
       next_base_ = backup->summary.sha256;
       base_ended_ = monotonic_now();
@@ -235,7 +244,7 @@ class Recording {
     is_torn_ = !reader_.has_whole_transactions();
     if (is_torn_) return ok();
     if (!next_base_.empty() && *asked_at >= base_ended_) {
-      auto chain = watch_chain(arguments_.path, next_base_);
+      auto chain = watch_chain(arguments_.path, next_base_, first_ms_);
       if (!chain) return chain.error();
       basis_ = std::move(*chain);
       if (Status added = pages_.add_base(std::exchange(next_base_, {})); !added) return added;
@@ -267,6 +276,7 @@ class Recording {
     }
     if (std::exchange(keeps_up_, true)) return;
     publish_metrics(arguments_, metrics_);
+    report_to_cluster();
     const std::string& region = cluster_.region().name;
     std::string text;
     if (arguments_.json)
@@ -301,6 +311,17 @@ class Recording {
     metrics_due_ = now + kMetricsEvery;
     metrics_.lacks_users = watch_.is_refused_users();
     publish_metrics(arguments_, metrics_);
+    report_to_cluster();
+  }
+
+  // An operator's backup is watched from its first success on, so a mistake in its options leaves no finding.
+  void report_to_cluster() {
+    if (arguments_.setting == 0 && !metrics_.last_success) return;
+    const bool has_saved = restorable_at_ != Instant();
+    send_standing(arguments_, cluster_,
+                  {.first_ms = first_ms_,
+                   .restorable_ms = has_saved ? metrics_.restorable_ms.value_or(0) : 0,
+                   .trouble = has_saved && !keeps_up_ ? cause_of_lag() : backup_error_});
   }
 
   const Arguments& arguments_;
@@ -319,7 +340,8 @@ class Recording {
   std::optional<int64_t> clock_offset_ms_;  // This is the wall clock minus the monotonic clock.
   bool has_base_ = false, file_has_base_ = false, keeps_up_ = false;
   bool is_torn_ = false;  // The latest pages hold only a part of some transaction.
-  uint64_t resets_ = 0;
+  uint64_t resets_ = 0, first_ms_ = 0;
+  std::string backup_error_;  // The latest full or incremental backup has failed with this error.
   uint64_t first_needed_file_ = pages_.parts().number();
   Instant upkeep_due_ = monotonic_now() + kPartsMergedEvery;
   // These members come last, because their destructors wait for their threads.
@@ -357,16 +379,31 @@ void tidy_up_pages(const Arguments& arguments, FolderWriter& folder) {
     arguments.warn(removed.error().message);
 }
 
+// The writer dies with its node, and is the first process to be killed when memory runs out.
+void become_child_of_node() {
+  ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+  std::ofstream("/proc/self/oom_score_adj") << 1000;
+}
+
 }  // namespace
 
+// The writer of a node exits after any failure. That frees the lock for the other nodes, and its node
+// retries.
 Status run_continuous_backup(const Arguments& arguments) {
+  const bool is_of_node = arguments.setting != 0;
+  if (is_of_node) become_child_of_node();
   auto folder = FolderWriter::lock(arguments.path);
-  if (!folder) return folder.error();
+  if (!folder) return is_of_node && folder.error().code == Errc::busy ? ok() : folder.error();
   tidy_up_pages(arguments, *folder);
   BackupMetrics metrics{.restorable_ms = restorable_from_files(arguments.path)};
   for (uint64_t pause_ms = kFirstPauseMs;; pause_ms = std::min(2 * pause_ms, kPauseMsMax)) {
     const Instant began = monotonic_now();
     const Error error = record_feed(arguments, *folder, metrics);
+    if (is_of_node) {
+      if (public_text_of(error) != error.message) arguments.warn(error.message);
+      return {error.code, public_text_of(error)};
+    }
+    if (metrics.last_success) report_standing(arguments, {.trouble = public_text_of(error)});
     tidy_up_pages(arguments, *folder);
     publish_failure(arguments, metrics);
     if (!metrics.last_success) return error;

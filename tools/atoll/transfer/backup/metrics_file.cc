@@ -47,6 +47,11 @@ std::string earlier_value(const std::string& path, const std::string& series) {
 
 }  // namespace
 
+uint64_t overdue_after_ms(const Arguments& arguments) {
+  if (arguments.overdue_after_ms > 0) return arguments.overdue_after_ms;
+  return arguments.every_ms > 0 ? kIntervalsUntilOverdue * arguments.every_ms : kOverdueAfterMs;
+}
+
 Status write_metrics_file(const Arguments& arguments, const BackupMetrics& metrics) {
   const std::string& path = arguments.metrics_file;
   if (path.empty()) return ok();
@@ -74,10 +79,8 @@ Status write_metrics_file(const Arguments& arguments, const BackupMetrics& metri
              std::to_string(last.file_bytes));
   gauge("atoll_backup_last_attempt_failed", "1 if the last attempt to take a backup failed.",
         metrics.has_failed || metrics.lacks_users ? "1" : "0");
-  const uint64_t by_default =
-      arguments.every_ms > 0 ? kIntervalsUntilOverdue * arguments.every_ms : kOverdueAfterMs;
   gauge("atoll_backup_overdue_after_seconds", "The age at which the last successful backup is overdue.",
-        seconds_text(arguments.overdue_after_ms > 0 ? arguments.overdue_after_ms : by_default));
+        seconds_text(overdue_after_ms(arguments)));
   if (arguments.follow)
     if_known(metrics.restorable_ms.has_value(), "atoll_backup_restorable_timestamp_seconds",
              "The latest time that `atoll restore --at` can restore, or 0.",

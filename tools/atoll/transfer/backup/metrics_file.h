@@ -23,6 +23,8 @@ struct BackupMetrics {
   }
 };
 
+// Returns the age at which the last full or incremental backup is overdue.
+uint64_t overdue_after_ms(const Arguments& arguments);
 // Replaces the file of --metrics-file atomically, if that option is given.
 Status write_metrics_file(const Arguments& arguments, const BackupMetrics& metrics);
 

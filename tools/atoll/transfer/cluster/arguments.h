@@ -41,6 +41,10 @@ struct Arguments {
   std::string metrics_file;
   uint32_t page_keys = region::kDumpKeysMax;
   int nice = 10;
+  bool with_caches = false;
+  // A node that runs the cluster's backup passes the version of the setting, and its own number.
+  uint64_t setting = 0;
+  uint16_t writer_node = 0;
 
   // Options of `atoll restore`, `export` and `import`.
   std::optional<uint64_t> before_ms, at_ms;

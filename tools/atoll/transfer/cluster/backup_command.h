@@ -80,6 +80,14 @@ class BackupCommand {
         ->capture_default_str();
   }
 
+  // These are the options of a command that changes the cluster, and moves no keys.
+  void add_control_options() {
+    add_common_options(app, globals_);
+    app.add_option("--region", values_->whom.region, "Use this region (default: the nearest region)");
+    values_->must_announce = true;
+    values_->retry_limit_seconds = 10;
+  }
+
   void add_writing_options(const std::string& replace) {
     values_->must_announce = true;
     app.add_flag("--replace", arguments().replace, replace);

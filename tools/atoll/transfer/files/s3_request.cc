@@ -365,6 +365,17 @@ class StoreConnections {
 
 }  // namespace
 
+Result<std::vector<std::pair<std::string, std::string>>> portable_store_variables() {
+  StoreSettings settings;
+  if (Status read = settings.read(); !read) return read.error();
+  std::vector<std::pair<std::string, std::string>> variables{{"AWS_REGION", settings.region}};
+  if (!settings.endpoint.empty()) variables.emplace_back("AWS_ENDPOINT_URL_S3", settings.endpoint);
+  if (!settings.token.empty()) return variables;
+  variables.emplace_back("AWS_ACCESS_KEY_ID", settings.key_id);
+  variables.emplace_back("AWS_SECRET_ACCESS_KEY", settings.secret);
+  return variables;
+}
+
 void set_store_retry_limit(uint32_t seconds) { store_retry_seconds = seconds; }
 
 Result<S3Reply> send_to_store(const S3Request& request) {

@@ -7,6 +7,8 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/result.h"
@@ -34,6 +36,9 @@ struct S3Reply {
 // Errc::unavailable: the store does not answer. Errc::forbidden, Errc::full, Errc::invalid, Errc::io.
 Result<S3Reply> send_to_store(const S3Request& request);
 void set_store_retry_limit(uint32_t seconds);
+// Returns the names and values of the variables with which another machine reaches the same store. They name
+// no file or program, and leave out temporary credentials. backups::is_store_variable() accepts each name.
+Result<std::vector<std::pair<std::string, std::string>>> portable_store_variables();
 
 // Returns the content of the next element of that name, or nothing, and removes all up to its end from `xml`.
 std::string_view take_element(std::string_view& xml, std::string_view name);

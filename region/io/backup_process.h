@@ -1,0 +1,45 @@
+#pragma once
+// Runs `atoll backup --follow` as a child process, so that no code for object stores runs in the daemon. A
+// thread starts the child, reads its output, and waits for it. The event loop never waits.
+
+#include <sys/types.h>
+
+#include <functional>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "crdt/base/log.h"
+#include "region/services/backups/backup_host.h"
+
+namespace atolldb::region {
+
+class BackupProcess final : public backups::Writer {
+ public:
+  // `connection` returns the options with which the child reaches the cluster.
+  BackupProcess(EventLog& log, std::function<std::vector<std::string>()> connection)
+      : log_(log), connection_(std::move(connection)) {}
+  ~BackupProcess() override { stop_child(); }
+
+  void start(const backups::Setting& setting) override;
+  void stop() override { stop_child(); }
+  std::optional<std::string> take_end() override;
+
+ private:
+  void stop_child();
+  std::string run(std::vector<std::string> arguments, std::vector<std::string> environment);
+  std::string relay_output(int pipe);
+
+  EventLog& log_;
+  const std::function<std::vector<std::string>()> connection_;
+
+  std::mutex mutex_;  // The mutex guards the next four members.
+  pid_t child_ = 0;   // The child has not been reaped while this is set.
+  bool is_stopped_ = false;
+  std::vector<std::string> unlogged_;
+  std::optional<std::string> end_;
+
+  std::jthread thread_;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,106 @@
+#include "region/node/backup_port.h"
+
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "region/request/refusals.h"
+
+namespace atolldb::node {
+namespace {
+
+constexpr Duration kBackupLookEvery = Duration::millis(250);
+
+}  // namespace
+
+BackupPort::BackupPort(const region::NodeState& state, services::PeerPort& peers, const backups::Host& host)
+    : state_(state), replica_(peers, state.self, host) {
+  if (host.writer != nullptr) standby_.emplace(peers, state.self, state.region, replica_, *host.writer);
+}
+
+region::Response BackupPort::handle_request(const region::Request& request) {
+  if (state_.own.joining || state_.revision.has_left(state_.self))
+    return region::rejected(Errc::unavailable,
+                            "this node is not a member of its cluster now; use another node");
+  if (!state_.compatibility.has_agreed_on(region::Feature::cluster_backups))
+    return region::rejected(Errc::version,
+                            state_.why_not_agreed("the cluster can watch and take its backups"));
+  const uint64_t time_ms = state_.agreed_time_ms();
+  if (request.op == region::Op::forget_backups) {
+    replica_.forget_reports(time_ms);
+  } else if (request.op == region::Op::report_backup) {
+    auto report = backups::decode_report(request.value);
+    if (!report) return region::rejected(report.error());
+    replica_.report(*std::move(report), time_ms);
+  } else if (!request.value.empty()) {
+    auto setting = backups::decode_setting(request.value);
+    const Status taken = setting ? replica_.set(*std::move(setting), time_ms) : setting.error();
+    if (!taken) return region::rejected(taken.error());
+  }
+  return {.number = static_cast<int64_t>(replica_.state().setting.version)};
+}
+
+void BackupPort::handle_tick() {
+  const Instant now = state_.now.monotonic;
+  if (now < next_look_ || state_.own.joining) return;
+  next_look_ = now + kBackupLookEvery;
+  replica_.handle_tick(now);
+  if (!standby_) return;
+  const bool is_fit = !state_.host.health.is_out() && !state_.host.stopping && !state_.leaving &&
+                      !state_.unneeded && state_.region_serves();
+  standby_->handle_tick({now, state_.agreed_time_ms(), is_fit, is_cut_off()});
+}
+
+bool BackupPort::is_cut_off() const {
+  if (!replica_.state().setting.is_on()) return false;
+  std::set<RegionId> heard{state_.region};
+  for (const auto& [number, peer] : state_.peers.all())
+    if (peer.up) heard.insert(state_.region_of(number));
+  return 2 * heard.size() < state_.present.size();
+}
+
+uint64_t BackupPort::restorable_ms() const {
+  uint64_t latest = 0;
+  for (const backups::Report& report : replica_.state().reports)
+    latest = std::max(latest, report.restorable_ms);
+  return latest;
+}
+
+nlohmann::ordered_json BackupPort::status() const {
+  using Json = nlohmann::ordered_json;
+  const backups::State& known = replica_.state();
+  const uint64_t now_ms = state_.agreed_time_ms();
+  const auto age_of = [now_ms](uint64_t time_ms) { return now_ms - std::min(now_ms, time_ms); };
+  std::vector<backups::Report> reports = known.reports;
+  const backups::Setting& setting = known.setting;
+  std::erase_if(reports, [&](const backups::Report& report) {
+    return report.setting != (report.location == setting.location ? setting.version : 0);
+  });
+  if (setting.is_on() && !std::ranges::contains(reports, setting.location, &backups::Report::location))
+    reports.push_back({.location = setting.location,
+                       .time_ms = std::max(setting.version, known.forgotten),
+                       .setting = setting.version,
+                       .is_continuous = true,
+                       .is_encrypted = !setting.recipients.empty(),
+                       .overdue_after_ms = backups::kBehindAfterMs});
+  Json folders = Json::array();
+  for (const backups::Report& report : reports) {
+    const bool is_silent = report.is_continuous && age_of(report.time_ms) > backups::kSilentAfterMs;
+    const bool is_behind = report.restorable_ms == 0 ? !report.error.empty()
+                                                     : age_of(report.restorable_ms) > report.overdue_after_ms;
+    folders.push_back(
+        {{"location", report.location},
+         {"by_cluster", report.setting != 0},
+         {"writer", report.writer == NodeNumber{} ? Json() : Json(state_.name_of(report.writer))},
+         {"encrypted", report.is_encrypted},
+         {"state", is_silent   ? "silent"
+                   : is_behind ? "behind"
+                               : "ok"},
+         {"first_restorable_ms", report.first_ms == 0 ? Json() : Json(report.first_ms)},
+         {"restorable_age_ms", report.restorable_ms == 0 ? Json() : Json(age_of(report.restorable_ms))},
+         {"report_age_ms", age_of(report.time_ms)},
+         {"error", report.error}});
+  }
+  return {{"stored_setting", replica_.stored_version()}, {"folders", std::move(folders)}};
+}
+
+}  // namespace atolldb::node

@@ -1,0 +1,52 @@
+#pragma once
+// Decides when this node runs the writer of the cluster's backup (rule 120 of docs/internals/replication.md).
+// The lock of the backup's folder admits only one writer, so a wrong decision costs only a wasted attempt.
+//
+// Every node stands by. When no writer reports, the nodes try one after the other: first the latest writer,
+// then the other nodes of its region, and then the other regions, in which a writer has to save all keys
+// again.
+
+#include <optional>
+
+#include "region/services/backups/backup_replica.h"
+
+namespace atolldb::backups {
+
+class Standby {
+ public:
+  // What the node knows of its own situation.
+  struct Situation {
+    Instant now;
+    uint64_t time_ms = 0;
+    bool is_fit = true;       // The node and its region serve requests, and the node is not about to stop.
+    bool is_cut_off = false;  // The node hears only a minority of the regions.
+  };
+
+  Standby(const services::PeerPort& port, NodeNumber self, RegionId region, Replica& replica, Writer& writer)
+      : port_(port), self_(self), region_(region), replica_(replica), writer_(writer) {}
+
+  void handle_tick(const Situation& situation);
+
+ private:
+  void observe(Instant now);
+  void watch_writer(const Situation& situation);
+  bool has_to_stop(const Situation& situation);
+  size_t place_in_line() const;
+
+  const services::PeerPort& port_;
+  const NodeNumber self_;
+  const RegionId region_;
+  Replica& replica_;
+  Writer& writer_;
+
+  std::optional<std::pair<uint64_t, NodeNumber>> setting_;  // This is the id of the observed setting.
+  uint64_t report_ = 0;                                     // This is the number of the observed report.
+  NodeNumber latest_writer_{};
+  Instant first_turn_;               // The first node in line may start at this time.
+  std::optional<uint64_t> running_;  // The writer runs with the setting of this version.
+  Instant started_, retry_at_{INT64_MIN}, fit_at_, connected_at_;
+  Duration pause_;
+  bool has_yielded_ = false;
+};
+
+}  // namespace atolldb::backups
