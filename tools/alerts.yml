@@ -256,6 +256,14 @@ groups:
       action: 'Replace the certificate file and the key file. The node reloads them without a restart. See
         docs/operations/alerts.md#atollcertificateends.'
 
+  - alert: AtollBackupBehind
+    expr: atoll_backups_behind > 0
+    for: 30s
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $labels.instance }} knows of a backup that is behind or has stopped'
+      action: 'Run `atoll status`, which names the backup and its last error. See
+        docs/operations/alerts.md#atollbackupbehind.'
   # `atoll backup --metrics-file` writes these series, and node_exporter serves them.
   - alert: AtollBackupOverdue
     expr: time() - atoll_backup_last_success_timestamp_seconds > atoll_backup_overdue_after_seconds

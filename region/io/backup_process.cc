@@ -35,7 +35,6 @@ std::vector<std::string> arguments_for(const backups::Setting& setting) {
   if (setting.keep_ms > 0) words.push_back("--keep=" + std::to_string(setting.keep_ms / 1'000) + "s");
   if (setting.every_ms > 0) words.push_back("--every=" + std::to_string(setting.every_ms / 1'000) + "s");
   for (const std::string& key : setting.recipients) words.push_back("--encrypt-to=" + key);
-  if (setting.with_users) words.emplace_back("--users");
   if (setting.with_caches) words.emplace_back("--caches");
   return words;
 }
@@ -90,7 +89,8 @@ int spawn(std::vector<std::string>& arguments, std::vector<std::string>& environ
 
 void BackupProcess::start(const backups::Setting& setting) {
   std::vector<std::string> arguments = arguments_for(setting);
-  arguments.append_range(connection_());
+  used_options_ = node_options_();
+  arguments.append_range(used_options_);
   log_.write(LogLevel::info, "starts the backup's writer" + log_field("location", setting.location));
   is_stopped_ = false;
   try {
@@ -113,6 +113,7 @@ void BackupProcess::stop_child() {
 }
 
 std::optional<std::string> BackupProcess::take_end() {
+  if (node_options_() != used_options_) stop_child();
   std::unique_lock lock(mutex_);
   const std::vector<std::string> lines = std::exchange(unlogged_, {});
   std::optional<std::string> end = std::exchange(end_, std::nullopt);

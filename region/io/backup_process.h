@@ -16,9 +16,9 @@ namespace atolldb::region {
 
 class BackupProcess final : public backups::Writer {
  public:
-  // `connection` returns the options with which the child reaches the cluster.
-  BackupProcess(EventLog& log, std::function<std::vector<std::string>()> connection)
-      : log_(log), connection_(std::move(connection)) {}
+  // `node_options` returns the options that depend on the node. The child is stopped when they change.
+  BackupProcess(EventLog& log, std::function<std::vector<std::string>()> node_options)
+      : log_(log), node_options_(std::move(node_options)) {}
   ~BackupProcess() override { stop_child(); }
 
   void start(const backups::Setting& setting) override;
@@ -31,7 +31,8 @@ class BackupProcess final : public backups::Writer {
   std::string relay_output(int pipe);
 
   EventLog& log_;
-  const std::function<std::vector<std::string>()> connection_;
+  const std::function<std::vector<std::string>()> node_options_;
+  std::vector<std::string> used_options_;
 
   std::mutex mutex_;  // The mutex guards the next four members.
   pid_t child_ = 0;   // The child has not been reaped while this is set.

@@ -37,6 +37,7 @@ Result<backups::Host> backup_host_of(const DaemonOptions& options, EventLog& log
         "--region=" + daemon.topology.region(daemon.self->region).name,
         "--writer-node=" + std::to_string(raw(daemon.self->number))};
     if (!daemon.access->latest()->is_open()) words.push_back("--key=" + key_path(options));
+    if (daemon.access->source() == UsersSource::cluster) words.emplace_back("--users");
     return words;
   });
   return backups::Host{.kept = *std::move(kept),

@@ -11,6 +11,7 @@
 #include "tests/crdt/stream_history.h"
 #include "tests/sim/absence_runs.h"
 #include "tests/sim/backlog_runs.h"
+#include "tests/sim/backup_setting_runs.h"
 #include "tests/sim/cleanup_runs.h"
 #include "tests/sim/clock_runs.h"
 #include "tests/sim/commit/runs.h"
@@ -304,6 +305,10 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("events: ")) {
     const auto wrong = sim::run_trail(where, seed);
     return wrong ? Catch{"events", *wrong} : Catch{};
+  }
+  if (where.starts_with("backup setting: ")) {
+    const auto wrong = sim::run_backup_setting(where, seed);
+    return wrong ? Catch{"backup setting", *wrong} : Catch{};
   }
   if (where.starts_with("users: ")) {
     const auto wrong = sim::run_users(where, seed);

@@ -192,6 +192,7 @@ class Causes(FollowerTest):
         self.addCleanup(exporter.shutdown)
         self.prometheus = self.enterContext(Prometheus(self.cluster, backup=exporter.server_port))
         self.await_alerts("backup", "AtollBackupOverdue", "AtollBackupNotFollowing")
+        self.await_alerts("eu-1", "AtollBackupBehind")
 
 
 if __name__ == "__main__":

@@ -108,6 +108,9 @@ class Machine:
         with self.log.open("a") as log:
             self.node = subprocess.Popen([*words, "--notice", "0"], env=self.environment, stdout=log, stderr=log)
 
+    def is_running(self) -> bool:
+        return self.node is not None and self.node.poll() is None
+
     def kill_node(self) -> None:
         if self.node:
             self.node.kill()

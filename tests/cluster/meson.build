@@ -425,6 +425,10 @@ foreach name, suite : {'Page': 'cluster', 'Merges': 'cluster', 'Copies': 'cluste
   test('cluster recovery ' + name, python, args: [files('recovery_test.py'), name], env: backup_environment,
     depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: name != 'Release', timeout: 1800)
 endforeach
+test('cluster own backup', python, args: [files('cluster_backup_test.py')], env: backup_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 900)
+test('cluster own backup, all cases', python, args: [files('cluster_backup_test.py'), '--long'],
+  env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 test('cluster bucket', python, args: [files('bucket_test.py')], env: backup_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 900)
 test('cluster bucket, all cases', python, args: [files('bucket_test.py'), '--long'], env: backup_environment,

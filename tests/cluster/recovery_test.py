@@ -20,11 +20,13 @@ from machines import MachinesTest
 from pages import SOURCE, pattern
 from resp_client import Client
 from upgrade_test import RELEASE_0_5, RELEASE_0_6, build_release
-from walkthrough import SECRET, steps
+from walkthrough import PAGES, SECRET
+
+SERVICE = (PAGES / "backup.md").read_text().split("\n### Running a backup as a service\n")[1].split("\n## ")[0]
 
 
 class PageTest(MachinesTest):
-    """Starts the backup of docs/operations/three-regions.md on the machine "old", and follows
+    """Starts the service of docs/operations/backup.md on the machine "old", and follows
     docs/operations/recovery.md on the machine "new"."""
 
     page = Path(SOURCE, "docs/operations/recovery.md").read_text()
@@ -74,7 +76,7 @@ class PageTest(MachinesTest):
         wait_until("the backup has passed a time", lambda: machine.start(words).finish().status == 0)
 
     def recover(self, location):
-        preparing, recovering = steps(7, 7).split("```console")[1], self.page.split("\n## Recovering\n")[1]
+        preparing, recovering = SERVICE.split("```console")[1], self.page.split("\n## Recovering\n")[1]
         old, new, work = map(self.machine, ("old", "new", "work"))
         for machine in (old, new):
             self.prepare_machine(machine)

@@ -17,6 +17,7 @@ REGIONS = ("eu", "us", "ap", "sa")
 NODES = [f"{region}-{number}" for region in REGIONS for number in (1, 2, 3)]
 PLACEHOLDER = re.compile(r"[A-Z]+-OF-[\w-]+|PUBLIC-KEY")
 SECRET = re.compile(r"atoll-(?:user|join):\S+")
+EXPORT = "atoll export --from s3://backups/shop --at latest --decrypt-with backups.secret"
 SCP = """scp() {
   local target=${*: -1} file
   for file in "${@:1:$#-1}"; do
@@ -128,9 +129,8 @@ class Operator:
         self.follow_few(steps(3, 5), 15)
         self.follow(steps(6, 99))
         self.check(NODES[:9])
-        export = "atoll export --from s3://backups/shop --at latest --decrypt-with backups.secret"
         wait_until("the backup has the writes of the outage and of the return",
-                   lambda: re.search("(?s)(?=.*milk).*rice", self.run("work", export, "")[1]))
+                   lambda: re.search("(?s)(?=.*milk).*rice", self.run("work", EXPORT, "")[1]))
         self.type("work", "bash certify.sh 10.1.0.1", ["..."])
         renewed, show = self.succeed("eu-1", "cat /etc/atoll/tls.pem"), self.fill_in("openssl s_client 10.1.0.1:7000")
         wait_until("the node uses its renewed certificate", lambda: renewed in self.run("work", show, "")[1])

@@ -61,6 +61,7 @@ test('model stream counts', python, args: [files('stream_count_model.py')], suit
 test('model reply records', python, args: [files('reply_record_model.py')], suite: specifications)
 test('model pipelines', python, args: [files('pipeline_model.py')], suite: specifications)
 test('model admission', python, args: [files('admission_model.py')], suite: specifications)
+test('model backup setting', python, args: [files('backup_setting_model.py')], suite: specifications)
 test('model read-ahead', python, args: [files('read_ahead_model.py')], suite: specifications)
 test('model syncs between regions', python, args: [files('sync_model.py')], suite: specifications, timeout: 120)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)

@@ -3,12 +3,21 @@
 #include <catch2/catch.hpp>
 #include <string>
 
+#include "tests/sim/backup_setting_runs.h"
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/run.h"
 #include "tests/sim/trail_runs.h"
 #include "tests/sim/user_runs.h"
 
 namespace atolldb::sim {
+
+TEST_CASE("backup setting: lost nodes, regions and stores, one node keeps writing (rule 120)", "[sim]") {
+  for (const char* name : kBackupSettingRuns)
+    for (uint64_t seed = 1; seed <= 3; ++seed) {
+      INFO(name << ", seed " << seed);
+      CHECK(run_backup_setting(name, seed).value_or("") == "");
+    }
+}
 
 TEST_CASE("users: cuts, relays and lost disks, revocations spread and win (rule 61)", "[sim]") {
   for (const char* name : kUserRuns)

@@ -254,6 +254,7 @@ void World::wipe(uint32_t i) {
   machines_[i].revision.reset();
   machines_[i].vote = {};
   machines_[i].users.clear();
+  machines_[i].backups.clear();
   // People take the file from another machine, and start the node with --join.
   if (revision_->number > 0 && revision_->file.find(node(i)) != nullptr) {
     give_topology(i, without_empty_places(revision_->file));
@@ -267,8 +268,8 @@ void World::wipe(uint32_t i) {
 }
 
 World::Image World::image(uint32_t i) const {
-  return {*machines_[i].disk, *machines_[i].facts, machines_[i].revision, machines_[i].vote,
-          machines_[i].users};
+  return {*machines_[i].disk, *machines_[i].facts, machines_[i].revision,
+          machines_[i].vote,  machines_[i].users,  machines_[i].backups};
 }
 
 void World::restore(uint32_t i, const Image& image) {
@@ -285,6 +286,7 @@ void World::restore(uint32_t i, const Image& image) {
   machines_[i].revision = image.revision;
   machines_[i].vote = image.vote;
   machines_[i].users = image.users;
+  machines_[i].backups = image.backups;
   if (options_.keep_facts) facts_.forget(i);
 }
 
@@ -308,6 +310,7 @@ void World::adopt_clone(uint32_t i) {
   machines_[i].revision = image.revision;
   machines_[i].vote = image.vote;
   machines_[i].users = image.users;
+  machines_[i].backups = image.backups;
   if (options_.keep_facts) facts_.forget(i);
 }
 

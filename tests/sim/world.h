@@ -31,6 +31,8 @@
 
 namespace atolldb::sim {
 
+struct BackupWriter;
+
 struct DiskOptions {
   size_t memtable_bytes = 1u << 20;
   uint64_t log_segment_bytes = 256u << 10;
@@ -188,11 +190,12 @@ class World {
     DiskFacts facts;
     std::shared_ptr<const topology::Revision> revision;
     region::FileVote vote;
-    Bytes users;
+    Bytes users, backups;
   };
   Image image(uint32_t machine) const;  // also of a running one
   void restore(uint32_t machine, const Image& image);
   const Bytes& stored_users(uint32_t machine) const { return machines_[machine].users; }
+  BackupWriter& backup_writer(uint32_t machine);  // Requires: running().
   storage::VirtualDisk& disk(uint32_t machine) { return *machines_[machine].disk; }
   // What the disk has begun goes on at the new pace where that is faster.
   void set_sync_time(uint32_t machine, Duration time);
@@ -305,7 +308,7 @@ class World {
     std::shared_ptr<const topology::Revision> revision;  // on its disk; nullptr: none
     std::shared_ptr<const topology::Revision> kept;      // the last one that its process has stored
     region::FileVote vote;                               // on its disk
-    Bytes users;                                         // on its disk
+    Bytes users, backups;                                // on its disk
     std::unique_ptr<Process> process;
     std::shared_ptr<topology::SlotMap> slot_map;
     std::shared_ptr<topology::SentinelMap> sentinel_map;

@@ -8,6 +8,7 @@
 
 #include "region/services/audit/trail.h"
 #include "region/services/tracking/tracker.h"
+#include "tests/sim/backup_writer.h"
 #include "tests/sim/world.h"
 
 namespace atolldb::sim {
@@ -22,10 +23,12 @@ struct World::Process final : EventLog {
         knows(world_in.revision_of(machine_in).with_leaving()),
         trail({world_in.name(machine_in), world_in.topology_.regions[world_in.region_of(machine_in)].name,
                seed, [this] { return world.now_for(machine).wall_ms; }}),
-        engine(config_of(world_in, machine_in, seed, trail), world_in.revision_of(machine_in), store, *this) {
+        engine(config_of(world_in, machine_in, seed, trail, backup_writer), world_in.revision_of(machine_in),
+               store, *this) {
     store.delay_scans(seed);
   }
-  static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed, audit::Trail& trail) {
+  static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed, audit::Trail& trail,
+                                      BackupWriter& writer) {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
     config.reports_races = world.options_.reports_races;
     config.backlog_sync_bytes = world.options_.backlog_sync_bytes;
@@ -71,6 +74,13 @@ struct World::Process final : EventLog {
       users = next;
       return ok();
     };
+    Bytes& backups = world.machines_[machine].backups;
+    if (!backups.empty()) config.backups.kept = backups::decode_state(backups).value();
+    config.backups.keep = [&backups](const backups::State& state) {
+      backups = encode_state(state);
+      return ok();
+    };
+    config.backups.writer = &writer;
     config.vote = world.machines_[machine].vote;
     config.host.keep_vote = [&kept = world.machines_[machine].vote](const region::FileVote& vote) {
       kept = vote;
@@ -97,6 +107,7 @@ struct World::Process final : EventLog {
   ObservedStore store;
   topology::Topology knows;
   audit::Trail trail;
+  BackupWriter backup_writer;
   node::Engine engine;
   Instant tick_at = Instant::never();  // true time of the tick that is scheduled
   uint64_t tick_generation = 0;

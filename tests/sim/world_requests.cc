@@ -56,6 +56,8 @@ size_t World::rows_stored(uint32_t i) {
   return out;
 }
 
+BackupWriter& World::backup_writer(uint32_t i) { return machines_[i].process->backup_writer; }
+
 uint64_t World::rows_passed(uint32_t i) const { return machines_[i].process->store.inner().passed(); }
 
 size_t World::expiry_entries(uint32_t i) {

@@ -90,6 +90,7 @@ tests:
   - {series: 'atoll_conflicts_total{instance="AtollConflictsOpen",state="open"}', values: '0 1x89'}
   - {series: 'atoll_busy_total{instance="AtollBusy"}', values: '0+1x90'}
   - {series: 'atoll_certificate_ends_seconds{instance="AtollCertificateEnds"}', values: '90000x90'}
+  - {series: 'atoll_backups_behind{instance="AtollBackupBehind"}', values: '1x90'}
   - {series: 'atoll_backup_last_success_timestamp_seconds{instance="AtollBackupOverdue"}', values: '60x90'}
   - {series: 'atoll_backup_overdue_after_seconds{instance="AtollBackupOverdue"}', values: '900x90'}
   - {series: 'atoll_backup_restorable_timestamp_seconds{instance="AtollBackupNotFollowing"}', values: '60x90'}
@@ -139,5 +140,6 @@ tests:
     - {value: 1, labels: '{alertname="AtollConflictsOpen",instance="AtollConflictsOpen, lost"}'}
     - {value: 1, labels: '{alertname="AtollBusy",instance="AtollBusy"}'}
     - {value: 1, labels: '{alertname="AtollCertificateEnds",instance="AtollCertificateEnds"}'}
+    - {value: 1, labels: '{alertname="AtollBackupBehind",instance="AtollBackupBehind"}'}
     - {value: 1, labels: '{alertname="AtollBackupNotFollowing",instance="AtollBackupNotFollowing"}'}
     - {value: 1, labels: '{alertname="AtollBackupOverdue",instance="AtollBackupOverdue"}'}

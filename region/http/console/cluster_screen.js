@@ -134,8 +134,13 @@ function verdictOf(cluster, links) {
 }
 
 /** @param {Cluster} cluster */
-const backupText = ({ backup_age_ms: age }) =>
-  typeof age === "number" ? `last backup ${durationText(Math.max(1000, age))} ago` : "no backup recorded";
+function backupText({ backup_age_ms: age, backups }) {
+  const ago = (/** @type {number} */ ms) => `${durationText(Math.max(1000, ms))} ago`;
+  const own = backups?.find((folder) => folder.by_cluster);
+  if (!own) return typeof age === "number" ? `last backup ${ago(age)}` : "no backup recorded";
+  const state = own.restorable_age_ms === null ? "not complete yet" : `restorable until ${ago(own.restorable_age_ms)}`;
+  return `backup to ${own.location}${own.writer ? ` by ${own.writer}` : ""}, ${state}`;
+}
 
 /** @param {Cluster} cluster @param {Link[]} links */
 function findingsView(cluster, links) {

@@ -106,6 +106,7 @@ type Cluster = {
   partitions: number;
   complete: boolean;
   backup_age_ms: number | null;
+  backups?: { location: string; by_cluster: boolean; writer: string | null; restorable_age_ms: number | null }[];
   findings: Finding[];
   databases?: Database[];
   regions: { name: string; n: number; r: number; w: number }[];

@@ -13,6 +13,12 @@ constexpr Duration kBackupGossipEvery = Duration::seconds(1);
 // A stored report matters only after all nodes have restarted, so it may be this much out of date.
 constexpr uint64_t kStoredReportLagMsMin = 600'000;
 
+// Carries all that its sender knows about backups.
+struct BackupsMessage {
+  State state;
+  void fields(auto& io) { io(state); }
+};
+
 bool listens(const services::PeerPort::Peer& peer) { return peer.up && peer.keeps_backups; }
 
 }  // namespace
@@ -41,6 +47,8 @@ void Replica::report(Report report, uint64_t time_ms) {
   const Report* earlier = state_.find(report.location);
   // An operator's own backup into the cluster's folder must not hide the state of the cluster's writer.
   if (report.setting == 0 && report.location == state_.setting.location) return;
+  // A writer that has started again has not overcome its predecessor's error until it has saved something.
+  if (earlier != nullptr && report.restorable_ms == 0 && report.error.empty()) report.error = earlier->error;
   for (const auto member : {&Report::first_ms, &Report::restorable_ms}) {
     const uint64_t age_ms = report.time_ms - std::min(report.time_ms, report.*member);
     if (report.*member != 0)
@@ -66,10 +74,10 @@ void Replica::merge(const State& other) {
 }
 
 Status Replica::handle_message(BytesView message) {
-  const auto other =
-      region::decode_versioned<State>(services::message_type::backups, message, "a message about backups");
+  const auto other = region::decode_versioned<BackupsMessage>(services::message_type::backups, message,
+                                                              "a message about backups");
   if (!other) return other.error();
-  merge(*other);
+  merge(other->state);
   return ok();
 }
 
@@ -105,7 +113,7 @@ void Replica::send_to_all() {
 }
 
 void Replica::send_to(NodeNumber peer) {
-  port_.send(peer, region::encode_versioned(services::message_type::backups, state_));
+  port_.send(peer, region::encode_versioned(services::message_type::backups, BackupsMessage{state_}));
 }
 
 }  // namespace atolldb::backups

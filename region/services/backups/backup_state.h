@@ -29,13 +29,13 @@ struct Setting {
   std::string location = {};  // This is empty if the cluster takes no backups.
   uint64_t keep_ms = 0, every_ms = 0;
   std::vector<std::string> recipients = {};
-  bool with_users = false, with_caches = false;
+  bool with_caches = false;
   std::vector<Variable> variables = {};  // These may hold the store's secret.
 
   bool is_on() const { return !location.empty(); }
   auto id() const { return std::pair(version, taken_by); }
   void fields(auto& io) {
-    io(version, taken_by, location, keep_ms, every_ms, recipients, with_users, with_caches, variables);
+    io(version, taken_by, location, keep_ms, every_ms, recipients, with_caches, variables);
   }
 };
 

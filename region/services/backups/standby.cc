@@ -42,7 +42,8 @@ void Standby::observe(Instant now) {
   const State& state = replica_.state();
   if (const auto before = std::exchange(setting_, state.setting.id()); before != setting_) {
     if (!before) fit_at_ = connected_at_ = now;
-    latest_writer_ = state.setting.taken_by;
+    if (std::exchange(location_, state.setting.location) != location_)
+      latest_writer_ = state.setting.taken_by;
     first_turn_ = before ? now : now + kTurnLasts;
     retry_at_ = now;
     pause_ = kFirstRetryPause;

@@ -41,7 +41,8 @@ class Standby {
 
   std::optional<std::pair<uint64_t, NodeNumber>> setting_;  // This is the id of the observed setting.
   uint64_t report_ = 0;                                     // This is the number of the observed report.
-  NodeNumber latest_writer_{};
+  std::string location_;
+  NodeNumber latest_writer_{};       // This node has last written to `location_`, or has taken the setting.
   Instant first_turn_;               // The first node in line may start at this time.
   std::optional<uint64_t> running_;  // The writer runs with the setting of this version.
   Instant started_, retry_at_{INT64_MIN}, fit_at_, connected_at_;

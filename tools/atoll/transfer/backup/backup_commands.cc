@@ -71,8 +71,6 @@ void add_encrypt_to(BackupCommand& parent) {
 // `atoll backup` and `atoll backup start` share these options.
 void add_content_options(BackupCommand& command) {
   backup::Arguments& arguments = command.arguments();
-  command.app.add_flag("--users", arguments.with_users,
-                       "Include the users that the cluster keeps; needs the permission backup-users");
   command.app.add_flag("--caches", arguments.with_caches, "Include the databases that are caches");
   command.add_span("--keep", arguments.keep_ms,
                    "Remove backups that are older than this, such as 14d, unless a newer backup needs them");
@@ -122,6 +120,8 @@ void register_backup_command(CLI::App& app, Globals& globals) {
                   "The folder of the backups, s3://BUCKET/FOLDER, or - for standard output")
       ->type_name("DIR");
   command.app.add_flag("--full", arguments.full, "Take a full backup, even if an increment is possible");
+  command.app.add_flag("--users", arguments.with_users,
+                       "Include the users that the cluster keeps; needs the permission backup-users");
   command.app.add_flag("--follow", arguments.follow,
                        "Keep running, and save the changes of every second for `atoll restore --at`");
   command.add_span("--every", arguments.every_ms,

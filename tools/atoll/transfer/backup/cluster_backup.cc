@@ -20,6 +20,8 @@ namespace {
 using Json = nlohmann::ordered_json;
 
 constexpr uint32_t kFeedHoursOfBackup = 24;
+// A new writer may have to wait until the lock of its predecessor has expired.
+constexpr uint64_t kWriterAwaitedMs = 75'000;
 constexpr Duration kSettingSpreadsWithin = Duration::seconds(5), kStatusPolledEvery = Duration::millis(250);
 
 Result<uint64_t> send_change(const Cluster& cluster, region::Request&& request) {
@@ -100,7 +102,6 @@ Result<backups::Setting> setting_of(const Arguments& arguments) {
   backups::Setting setting{.location = arguments.path,
                            .keep_ms = arguments.keep_ms,
                            .every_ms = arguments.every_ms,
-                           .with_users = arguments.with_users,
                            .with_caches = arguments.with_caches};
   for (const BackupPublicKey& key : arguments.recipients) setting.recipients.push_back(key.text());
   for (const auto& [name, value] : *variables) setting.variables.push_back({name, value});
@@ -122,7 +123,7 @@ Result<Json> await_first_backup(const Cluster& cluster, const std::string& locat
       const std::string error = folder.value("error", "");
       const std::string node = folder["writer"].is_string() ? folder["writer"].get<std::string>() : "";
       if (folder["restorable_age_ms"].is_number() && error.empty()) return folder;
-      if (folder["state"] != "ok")
+      if (!error.empty() || folder.value("report_age_ms", uint64_t{0}) > kWriterAwaitedMs)
         return {
             Errc::unavailable,
             (error.empty() ? "no node writes the backup; another `atoll backup` may have locked the folder"
