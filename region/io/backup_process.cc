@@ -9,6 +9,7 @@
 #include <array>
 #include <cerrno>
 #include <csignal>
+#include <cstdlib>
 #include <filesystem>
 #include <system_error>
 #include <utility>
@@ -40,7 +41,8 @@ std::vector<std::string> arguments_for(const backups::Setting& setting) {
 }
 
 // The child keeps the node's own sources of credentials only if the setting has no key.
-std::vector<std::string> environment_for(const backups::Setting& setting) {
+std::vector<std::string> environment_for(const backups::Setting& setting,
+                                         const std::string& temporary_folder) {
   const auto is_set = [&](std::string_view name) {
     return std::ranges::contains(setting.variables, name, &backups::Variable::name);
   };
@@ -52,6 +54,7 @@ std::vector<std::string> environment_for(const backups::Setting& setting) {
     if (!is_replaced && !name.starts_with("ATOLL_") && name != "NOTIFY_SOCKET") entries.emplace_back(entry);
   }
   for (const auto& [name, value] : setting.variables) entries.push_back(name + "=" + value);
+  if (std::getenv("TMPDIR") == nullptr) entries.push_back("TMPDIR=" + temporary_folder);
   return entries;
 }
 
@@ -94,12 +97,13 @@ void BackupProcess::start(const backups::Setting& setting) {
   log_.write(LogLevel::info, "starts the backup's writer" + log_field("location", setting.location));
   is_stopped_ = false;
   try {
-    thread_ = std::jthread([this, arguments = std::move(arguments), environment = environment_for(setting)] {
-      pthread_setname_np(pthread_self(), "atoll-backup");
-      std::string error = run(arguments, environment);
-      const std::lock_guard guard(mutex_);
-      end_ = is_stopped_ ? std::string() : std::move(error);
-    });
+    thread_ = std::jthread(
+        [this, arguments = std::move(arguments), environment = environment_for(setting, temporary_folder_)] {
+          pthread_setname_np(pthread_self(), "atoll-backup");
+          std::string error = run(arguments, environment);
+          const std::lock_guard guard(mutex_);
+          end_ = is_stopped_ ? std::string() : std::move(error);
+        });
   } catch (const std::system_error& error) {
     end_ = std::string("the node cannot start a thread: ") + error.what();
   }

@@ -17,8 +17,9 @@ namespace atolldb::region {
 class BackupProcess final : public backups::Writer {
  public:
   // `node_options` returns the options that depend on the node. The child is stopped when they change.
-  BackupProcess(EventLog& log, std::function<std::vector<std::string>()> node_options)
-      : log_(log), node_options_(std::move(node_options)) {}
+  BackupProcess(EventLog& log, std::string temporary_folder,
+                std::function<std::vector<std::string>()> node_options)
+      : log_(log), temporary_folder_(std::move(temporary_folder)), node_options_(std::move(node_options)) {}
   ~BackupProcess() override { stop_child(); }
 
   void start(const backups::Setting& setting) override;
@@ -31,6 +32,7 @@ class BackupProcess final : public backups::Writer {
   std::string relay_output(int pipe);
 
   EventLog& log_;
+  const std::string temporary_folder_;  // The child uses this folder unless TMPDIR is set.
   const std::function<std::vector<std::string>()> node_options_;
   std::vector<std::string> used_options_;
 

@@ -31,7 +31,7 @@ Result<backups::Host> backup_host_of(const DaemonOptions& options, EventLog& log
   if (!body) return body.error();
   auto kept = *body ? backups::decode_state(**body) : backups::State();
   if (!kept) return {Errc::corrupt, path + ": " + kept.error().message};
-  daemon.backup_process = std::make_unique<BackupProcess>(log, [&options, &daemon] {
+  daemon.backup_process = std::make_unique<BackupProcess>(log, options.data_directory, [&options, &daemon] {
     std::vector<std::string> words{
         "--topology=" + options.data_directory + "/" + topology::kCurrentTopologyFile,
         "--region=" + daemon.topology.region(daemon.self->region).name,

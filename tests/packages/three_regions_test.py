@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Follows docs/operations/three-regions.md with the Debian packages. Then a fourth region is added and given up. Each
 machine is a container with its own files and its own systemd. The containers share a network that has only loopback
-addresses, and a folder that stands in for the bucket.
+addresses, and a SeaweedFS with the bucket.
 
     [ATOLL_PROGRAMS=BUILD_DIR] [ATOLL_PARTITIONS=N] three_regions_test.py
 
 ATOLL_PARTITIONS shortens the test, because each join then moves fewer partitions."""
 
+import json
 import os
 import re
 import shutil
@@ -23,6 +24,17 @@ sys.path.append(str(SOURCE / "tests/cluster"))
 
 import walkthrough  # noqa: E402
 from cluster import wait_until  # noqa: E402
+
+# This program serves the bucket until its input ends.
+STORE = """import json, sys, object_store
+store = object_store.ObjectStore()
+store.create()
+try:
+    store.start()
+    print(json.dumps(store.variables), flush=True)
+    sys.stdin.read()
+finally:
+    store.close()"""
 
 
 def own_cgroups() -> list[Path]:
@@ -49,10 +61,14 @@ class ThreeRegions(FolderTest):
         for unneeded in ("packages", "var/cache/apt", "var/lib/apt/lists"):
             shutil.rmtree(debian.root / unneeded)
         self.containers: dict[str, subprocess.Popen] = {}
-        (self.folder / "backups").mkdir()
-        (self.folder / "backups").chmod(0o777)
+        self.store_variables: dict[str, str] = {}
         for name in ("work", "app", *walkthrough.NODES):
             self.boot(name, debian.root)
+        store = self.enterContext(subprocess.Popen(
+            ["nsenter", f"--net=/proc/{self.init_of('work')}/ns/net", sys.executable, "-B", "-c", STORE],
+            cwd=SOURCE / "tests/cluster", stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        assert store.stdout
+        self.store_variables = json.loads(store.stdout.readline())
 
     def init_of(self, name: str) -> str:
         """Returns the process id of the container's systemd."""
@@ -73,7 +89,7 @@ class ThreeRegions(FolderTest):
             self.addCleanup(remove_cgroup, group)
         self.containers[name] = subprocess.Popen(
             ["systemd-nspawn", "--quiet", "--boot", "--register=no", "--keep-unit", network, "--console=pipe",
-             f"--directory={root}", f"--bind={self.folder}/backups:/backups"],
+             f"--directory={root}"],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, start_new_session=True,
             preexec_fn=lambda: [(group / "cgroup.procs").write_text("0") for group in groups])
         self.addCleanup(self.destroy, name)
@@ -90,10 +106,10 @@ class ThreeRegions(FolderTest):
     def run_on(self, name: str, command: str, typed: str = "") -> tuple[int, str, str]:
         if command.startswith("atoll node init") and "ATOLL_PARTITIONS" in os.environ:
             command += " --partitions " + os.environ["ATOLL_PARTITIONS"]
-        command, typed = (text.replace("s3://", "/") for text in (command, typed))
+        variables = self.store_variables if name == "work" else {}
         done = subprocess.run(["nsenter", "--target", self.init_of(name), "--mount", "--uts", "--ipc", "--net", "--pid",
                                "--", "bash", "-c", "cd; " + command], input=typed, capture_output=True, text=True,
-                              timeout=600, env={**ENVIRONMENT, "HOME": "/root"})
+                              timeout=600, env={**ENVIRONMENT, **variables, "HOME": "/root"})
         return done.returncode, done.stdout, done.stderr
 
     def test_the_manual(self) -> None:

@@ -1,6 +1,8 @@
 #include "tools/atoll/transfer/backup/continuous_backup.h"
 
+#include <poll.h>
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <csignal>
@@ -382,6 +384,8 @@ void tidy_up_pages(const Arguments& arguments, FolderWriter& folder) {
 // The writer dies with its node, and is the first process to be killed when memory runs out.
 void become_child_of_node() {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+  // The pipe has no reader if the node has died before that call.
+  if (pollfd output{.fd = STDOUT_FILENO}; ::poll(&output, 1, 0) > 0) std::_Exit(1);
   std::ofstream("/proc/self/oom_score_adj") << 1000;
 }
 
