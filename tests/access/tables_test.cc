@@ -223,7 +223,7 @@ TEST_CASE("access: every Redis command, those who may are served, the others cha
 }
 
 Does what(Op op) {
-  if (op >= Op::users && op <= Op::merge_users) return Does::manage_users;
+  if ((op >= Op::users && op <= Op::merge_users) || op == Op::set_backup) return Does::manage_users;
   static const std::map<Op, Does> kWithoutKey{{Op::ping, Does::greet},
                                               {Op::keys, Does::ask},
                                               {Op::status, Does::ask_node},
@@ -256,7 +256,8 @@ Does what(Op op) {
                                               {Op::changes, Does::all},
                                               {Op::event_flags, Does::ask},
                                               {Op::set_event_flags, Does::operate}};
-  if (op == Op::get_many) return Does::all;
+  if (op == Op::get_many || op == Op::report_backup) return Does::all;
+  if (op == Op::forget_backups) return Does::operate;
   if (op == Op::slow_log) return Does::ask_node;
   if (op == Op::settle || op == Op::forwarded_transaction) return Does::operate;
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;

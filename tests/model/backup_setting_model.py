@@ -48,7 +48,8 @@ def check(_: str, mutation: str) -> None:
                 yield "send", with_setting(s, peer, max(own, s.settings[peer]))
             if s.writers[node] not in (None, own):
                 yield "stop", with_writer(s, node, None)
-            if own[0] > 0 and (not any(s.writers) or mutation == NO_LOCK) and (mutation != NO_STANDBY or own[1] == node):
+            is_free = not any(s.writers) or mutation == NO_LOCK
+            if own[0] > 0 and is_free and (mutation != NO_STANDBY or own[1] == node):
                 yield "start", with_writer(s, node, own)
 
     def is_settled(s: State) -> bool:
