@@ -1,5 +1,5 @@
 topology_lib = static_library('topology',
-  'agreement.cc', 'databases.cc', 'ring_needs.cc', 'sites.cc',
+  'agreement.cc', 'databases.cc', 'durations.cc', 'ring_needs.cc', 'sites.cc',
   'change.cc', 'joining/invitations.cc', 'places.cc', 'region_steps.cc', 'reverts.cc', 'revision.cc',
   'document.cc', 'format.cc', 'known_nodes.cc', 'mistakes.cc', 'names.cc', 'parse.cc', 'region_placement.cc', 'resolver.cc', 'ring.cc',
   'section.cc', 'copies/stamped_file.cc', 'tcp_progress.cc', 'topology.cc',

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
-#include <span>
 
 #include "crdt/base/utf8.h"
+#include "topology/durations.h"
 #include "topology/wording.h"
 
 namespace atolldb::topology {
@@ -101,8 +101,6 @@ constexpr std::array<Unit, 14> kByteUnits{{{"", 1},
                                            {"t", 1024.0 * (1 << 30)},
                                            {"tib", 1024.0 * (1 << 30)},
                                            {"tb", 1e12}}};
-constexpr std::array<Unit, 6> kTimeUnits{
-    {{"", 1}, {"ms", 1}, {"s", 1e3}, {"m", 60e3}, {"min", 60e3}, {"h", 3600e3}}};
 
 // Detects a value that lacks one or both quotes, a number with a unit, or a misspelled boolean.
 std::optional<Mistake> missing_quotes(std::string_view line, Place stopped) {
@@ -137,18 +135,16 @@ std::string expected_section(std::string_view name) {
 }
 
 std::optional<int64_t> number_with_unit(std::string_view key, std::string_view text) {
-  const bool in_seconds = key.ends_with("_s");
-  std::span<const Unit> units;
-  if (key.find("bytes") != std::string_view::npos) units = kByteUnits;
-  if (in_seconds || key.ends_with("_ms")) units = kTimeUnits;
+  if (const std::optional<int64_t> duration = duration_for_key(key, text)) return duration;
   double number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (units.empty() || error != std::errc() || !(number >= 0)) return std::nullopt;
+  if (error != std::errc() || !(number >= 0)) return std::nullopt;
   const std::string name = lowercase(trimmed(text.substr(static_cast<size_t>(end - text.data()))));
-  const auto unit = std::ranges::find(units, std::string_view(name), &Unit::name);
-  if (unit == units.end()) return std::nullopt;
-  const double size = in_seconds && !name.empty() ? unit->size / 1000 : unit->size;
-  const double all = number * size;
+  if (name.empty() && (key.ends_with("_s") || key.ends_with("_ms")))
+    return number < 1e18 ? std::optional(static_cast<int64_t>(number)) : std::nullopt;
+  const auto unit = std::ranges::find(kByteUnits, std::string_view(name), &Unit::name);
+  if (!key.contains("bytes") || unit == kByteUnits.end()) return std::nullopt;
+  const double all = number * unit->size;
   return all < 1e18 ? std::optional(static_cast<int64_t>(all)) : std::nullopt;
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/printable.h"
+#include "topology/durations.h"
 #include "topology/mistakes.h"
 #include "topology/names.h"
 
@@ -105,12 +106,13 @@ std::optional<std::string> Section::text(std::string_view key, std::string_view 
 std::optional<uint64_t> Section::number(std::string_view key, Range range) const {
   const Value* node = find(key);
   if (node == nullptr) return std::nullopt;
-  if (node->kind != Value::Kind::integer) {
+  const auto duration = node->kind == Value::Kind::text ? duration_for_key(key, node->text) : std::nullopt;
+  if (node->kind != Value::Kind::integer && !duration) {
     const auto meant = node->kind == Value::Kind::text ? number_with_unit(key, node->text) : std::nullopt;
     const bool fits = meant && *meant >= range.min && *meant <= range.max;
     fail_value(key, number_between(range) + (fits ? ": " + std::to_string(*meant) + ", without quotes" : ""));
   }
-  const int64_t value = node->integer;
+  const int64_t value = duration.value_or(node->integer);
   if (value < range.min || value > range.max) fail_value(key, number_between(range));
   return static_cast<uint64_t>(value);
 }

@@ -90,7 +90,7 @@ TEST_CASE("dev cluster: delays as people write them", "[tools]") {
   CHECK(*parse_delay("40ms") == 40);
   CHECK(*parse_delay("0") == 0);
   CHECK(*parse_delay("2s") == 2000);
-  for (const char* wrong : {"", "ms", "40", "-1ms", "40 ms", "1.5s", "61s", "99999999999s"}) {
+  for (const char* wrong : {"", "ms", "40", "-1ms", "40 m", "0.5ms", "61s", "99999999999s"}) {
     CHECK_FALSE(parse_delay(wrong));
   }
 }

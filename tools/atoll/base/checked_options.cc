@@ -3,10 +3,12 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
+#include <filesystem>
 #include <iostream>
 
 #include "crdt/base/printable.h"
 #include "tools/atoll/base/remote_path.h"
+#include "topology/durations.h"
 
 namespace atolldb::tools {
 namespace {
@@ -17,8 +19,40 @@ constexpr std::array kMayBeEmpty{"--value", "--region", "KEY",    "KEYS",  "VALU
 
 // An option takes a path if it has one of these names or types.
 constexpr std::array kTakesPath{
-    "FILE",   "[FILE]",  "DIR",   "BACKUP",    "--topology",        "--data",    "--dir",
-    "--file", "--input", "--out", "--session", "--tls-certificate", "--tls-key", "--token-file"};
+    "FILE",   "[FILE]",  "DIR",   "BACKUP",    "LOCATION",          "--topology", "--data",      "--dir",
+    "--file", "--input", "--out", "--session", "--tls-certificate", "--tls-key",  "--token-file"};
+
+// These options take a plain number in their own unit, or a duration.
+struct TimedOption {
+  std::string_view name, unit;
+  uint64_t unit_us;
+};
+constexpr TimedOption in_seconds(std::string_view name) { return {name, "seconds", 1'000'000}; }
+constexpr std::array kTimedOptions{in_seconds("--retry-limit"),
+                                   in_seconds("--wait"),
+                                   in_seconds("--seconds"),
+                                   in_seconds("--warm-up"),
+                                   in_seconds("--rest"),
+                                   in_seconds("--outage"),
+                                   in_seconds("--converge-limit"),
+                                   in_seconds("--last-comparison"),
+                                   TimedOption{"--deadline", "milliseconds", 1'000},
+                                   TimedOption{"--interval-ms", "milliseconds", 1'000},
+                                   TimedOption{"--feed-hours", "hours", 3'600'000'000},
+                                   TimedOption{"HOURS", "hours", 3'600'000'000}};
+
+void accept_durations(CLI::Option& option, const std::string& name) {
+  const auto* const timed = std::ranges::find(kTimedOptions, name, &TimedOption::name);
+  if (timed == kTimedOptions.end()) return;
+  option.transform(
+      [timed](const std::string& word) {
+        if (!topology::parse_duration(word)) return word;
+        if (const auto number = topology::parse_duration_in(timed->unit_us, word))
+          return std::to_string(*number);
+        throw CLI::ValidationError("found \"" + word + "\", expected whole " + std::string(timed->unit));
+      },
+      "");
+}
 
 // No command may take a remote place for the name of a local file.
 void check_if_path(const CLI::App& command, CLI::Option& option, const std::string& name) {
@@ -32,6 +66,11 @@ void check_if_path(const CLI::App& command, CLI::Option& option, const std::stri
   option.each([takes_bucket](const std::string& path) {
     if (const Status valid = check_path_spelling(path, takes_bucket); !valid)
       throw CLI::ValidationError(valid.error().message);
+    // A released script may have been using such a folder or file.
+    const Status meant = check_path_is_meant(path);
+    std::error_code ignored;
+    if (!meant && !std::filesystem::exists(path, ignored)) throw CLI::ValidationError(meant.error().message);
+    if (!meant) std::cerr << "atoll: warning: " << meant.error().message << "\n";
   });
 }
 
@@ -91,7 +130,10 @@ void check_options(CLI::App& app) {
     const std::string name = option->get_name();
     if (name == "--prefix") option->each(warn_of_pattern);
     check_if_path(app, *option, name);
-    if (is_number(*option)) option->transform(decimal, "");
+    if (is_number(*option)) {
+      option->transform(decimal, "");
+      accept_durations(*option, name);  // The last transformation runs first.
+    }
     if (std::ranges::count(kMayBeEmpty, name) == 0) option->transform(not_empty, "");
   }
   for (CLI::App* sub : app.get_subcommands([](const CLI::App*) { return true; })) check_options(*sub);

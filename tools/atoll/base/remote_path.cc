@@ -1,6 +1,7 @@
 #include "tools/atoll/base/remote_path.h"
 
 #include <algorithm>
+#include <array>
 #include <cctype>
 
 #include "crdt/base/printable.h"
@@ -8,6 +9,9 @@
 
 namespace atolldb::tools {
 namespace {
+
+constexpr std::array<std::string_view, 14> kUrlSchemes{"s3",   "s3a",   "gs",  "gcs",  "r2",  "b2",  "az",
+                                                       "http", "https", "ftp", "sftp", "ssh", "nfs", "file"};
 
 bool is_bucket_character(unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.' || c == '_'; }
 
@@ -42,6 +46,27 @@ Status check_path_spelling(const std::string& path, bool takes_bucket) {
     return parsed ? ok() : parsed.error();
   }
   return region::check_local_spelling(path, takes_bucket ? " or s3://BUCKET/FOLDER" : "");
+}
+
+Status check_path_is_meant(const std::string& path) {
+  const auto refused = [](const std::string& found, const std::string& expected) {
+    return Error{Errc::invalid, "found a path that begins with " + found + ", expected " + expected +
+                                    "; if a local name is meant, put ./ before it"};
+  };
+  if (path.starts_with('~'))
+    return refused("a ~ that no shell has expanded", "the full path of the home folder");
+  if (path.starts_with('$')) return refused("a variable that no shell has expanded", "the variable's value");
+  if (path.starts_with('"') || path.starts_with('\'')) return refused("a quote", "the path without quotes");
+  const size_t slash = path.find_first_of("/\\");
+  if (slash == std::string::npos) return ok();
+  std::string scheme = path.substr(0, slash);
+  for (char& letter : scheme) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  const bool has_wrong_colon = scheme.ends_with(';') || scheme.ends_with('.') || scheme.ends_with(' ');
+  if (has_wrong_colon) scheme.pop_back();
+  const bool has_two_slashes = path.find_first_of("/\\", slash + 1) == slash + 1;
+  if (!std::ranges::contains(kUrlSchemes, scheme) || !(has_two_slashes || has_wrong_colon)) return ok();
+  return refused("\"" + printable(path.substr(0, slash + (has_two_slashes ? 2 : 1))) + "\"",
+                 "a local path, or s3://BUCKET/FOLDER for backups");
 }
 
 }  // namespace atolldb::tools

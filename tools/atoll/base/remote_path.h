@@ -21,4 +21,8 @@ Result<BucketPath> parse_bucket_path(const std::string& path);
 // S3 location passes.
 Status check_path_spelling(const std::string& path, bool takes_bucket);
 
+// Refuses a relative path that is probably a mistyped URL, such as s3//BUCKET, or that begins with a ~ or a
+// variable which no shell has expanded.
+Status check_path_is_meant(const std::string& path);
+
 }  // namespace atolldb::tools

@@ -5,6 +5,8 @@
 #include <string_view>
 
 #include "crdt/base/edited_line.h"
+#include "topology/durations.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -109,30 +111,20 @@ std::optional<uint64_t> parse_time_or_age(const std::string& text) {
   return age_ms > 0 ? now_ms - std::min(now_ms, age_ms) : parse_time(text);
 }
 
-uint64_t span_ms(const std::string& text) {
-  if (text.size() < 2 || text.size() > 8) return 0;
-  const std::string digits = text.substr(0, text.size() - 1);
-  if (digits.find_first_not_of("0123456789") != std::string::npos) return 0;
-  const uint64_t number = std::stoull(digits);
-  switch (text.back()) {
-    case 's':
-      return number * 1'000;
-    case 'm':
-      return number * 60'000;
-    case 'h':
-      return number * 3'600'000;
-    case 'd':
-      return number * 86'400'000;
-    default:
-      return 0;
-  }
-}
+uint64_t span_ms(const std::string& text) { return topology::parse_duration(text).value_or(0); }
 
 std::string span_text(uint64_t ms) {
   const uint64_t seconds = ms / 1'000, minutes = seconds / 60, hours = minutes / 60;
   if (seconds < 120) return std::to_string(seconds) + "s";
   if (minutes < 120) return std::to_string(minutes) + "m";
   return hours < 48 ? std::to_string(hours) + "h" : std::to_string(hours / 24) + "d";
+}
+
+std::string span_in_words(uint64_t ms) {
+  const uint64_t seconds = ms / 1'000, minutes = seconds / 60, hours = minutes / 60;
+  if (seconds < 120) return counted(seconds, "second");
+  if (minutes < 120) return counted(minutes, "minute");
+  return hours < 48 ? counted(hours, "hour") : counted(hours / 24, "day");
 }
 
 }  // namespace atolldb::tools

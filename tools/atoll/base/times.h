@@ -19,9 +19,11 @@ std::optional<uint64_t> parse_time(const std::string& text);
 // Also takes a duration, which means that long ago.
 std::optional<uint64_t> parse_time_or_age(const std::string& text);
 
-// Parses "90s", "30m", "2h" or "7d" into milliseconds. Returns 0 for any other text.
+// Returns the milliseconds of topology::parse_duration(), or 0 for any other text.
 uint64_t span_ms(const std::string& text);
-// Returns a duration in that form, rounded down to the largest unit of which it has at least two.
+// Returns a duration such as "30m", rounded down to the largest unit of which it has at least two.
 std::string span_text(uint64_t ms);
+// Works like span_text(), but returns a text such as "30 minutes".
+std::string span_in_words(uint64_t ms);
 
 }  // namespace atolldb::tools

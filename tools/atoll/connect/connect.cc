@@ -5,6 +5,7 @@
 
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/times.h"
+#include "topology/durations.h"
 #include "topology/names.h"
 
 namespace atolldb::tools {
@@ -92,7 +93,8 @@ CLI::Option* add_span_option(CLI::App& command, const std::string& name, uint64_
                              const std::string& help) {
   const auto parse = [name, &ms](const std::string& text) {
     ms = span_ms(text);
-    if (ms == 0) throw CLI::ValidationError(name, "found \"" + text + "\", expected 90s, 30m, 2h or 7d");
+    if (ms == 0) throw CLI::ValidationError(name, topology::duration_refusal(text));
+    if (ms < 1'000) throw CLI::ValidationError(name, "found \"" + text + "\", expected at least a second");
   };
   return command.add_option_function<std::string>(name, parse, help)->type_name("SPAN");
 }
@@ -103,7 +105,7 @@ CLI::Option* add_time_option(CLI::App& command, const std::string& name, std::op
     ms = parse_time_or_age(text);
     if (!ms)
       throw CLI::ValidationError(
-          name, "found \"" + text + "\", expected 90s, 30m, 2h or 7d, or a time with its zone");
+          name, "found \"" + text + "\", expected an age such as 90s, 30min or 7d, or a time with its zone");
   };
   return command.add_option_function<std::string>(name, parse, help)->type_name("TIME");
 }

@@ -1,9 +1,9 @@
 #include "tools/atoll/connect/dev_layout.h"
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 
+#include "topology/durations.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -127,15 +127,11 @@ Status check(const DevSpec& spec) {
 }
 
 Result<uint32_t> parse_delay(std::string_view text) {
-  uint32_t number = 0;
-  const auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  const std::string_view unit(rest, static_cast<size_t>(text.data() + text.size() - rest));
-  const bool known_unit = unit == "ms" || unit == "s" || (unit.empty() && number == 0);
-  const uint64_t ms = uint64_t{number} * (unit == "s" ? 1000 : 1);
-  if (error != std::errc{} || !known_unit || ms > kDelayMaxMs) {
+  const std::optional<uint64_t> ms = text == "0" ? 0 : topology::parse_duration(text);
+  if (!ms || *ms > kDelayMaxMs) {
     return {Errc::invalid, "found the delay '" + std::string(text) + "', expected 0, 40ms or 1s, up to 60s"};
   }
-  return static_cast<uint32_t>(ms);
+  return static_cast<uint32_t>(*ms);
 }
 
 std::vector<std::string> split_names(std::string_view text) {

@@ -28,6 +28,7 @@
 #include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/value_argument.h"
 #include "tools/atoll/keys/key_command.h"
+#include "topology/durations.h"
 
 namespace atolldb::tools {
 namespace {
@@ -253,8 +254,7 @@ int64_t parse_amount(const std::string& text) {
 
 uint64_t parse_span(const std::string& text) {
   const uint64_t ms = span_ms(text);
-  if (ms == 0)
-    throw CLI::ValidationError("time", "found \"" + text + "\", expected more than 0, as 90s, 30m, 2h or 7d");
+  if (ms == 0) throw CLI::ValidationError("time", topology::duration_refusal(text));
   return ms;
 }
 

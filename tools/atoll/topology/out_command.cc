@@ -15,6 +15,7 @@
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/topology/topology_apply.h"
+#include "topology/durations.h"
 
 namespace atolldb::tools {
 namespace {
@@ -105,7 +106,7 @@ void register_hold(CLI::App& node, Globals& globals) {
       ->required();
   command.callback([&globals, order, span] {
     order->hold_ms = span_ms(*span);
-    if ((order->hold_ms == 0 && *span != "0") || order->hold_ms > kHoldMaxMs) {
+    if ((!topology::parse_duration(*span) && *span != "0") || order->hold_ms > kHoldMaxMs) {
       report("node hold", {Errc::invalid, "--for: found \"" + *span +
                                               "\", expected a time such as 30m or 2h, at most 30d, or 0"});
       globals.exit_status = kUsageStatus;
