@@ -84,8 +84,8 @@ void Upkeep::spill_snapshots() {
 // ones. A full disk keeps only the open blocks, which suffice for readers that keep up.
 void Upkeep::trim_changes() {
   if (!knows_its_data() || !node_.store.has_reserve()) return;
-  const uint64_t kept_ms = node_.topology.feed_hours * kFeedHourMs;
   const auto is_due = [&](const ChangeIndex& index) {
+    const uint64_t kept_ms = std::max(node_.topology.feed_hours, index.is_lent() ? 1U : 0U) * kFeedHourMs;
     if (index.has_stored_blocks() && (node_.store.disk_full() || index.oldest_ms() == 0)) return true;
     // An older program may have indexed a fold without a time.
     return index.bytes() > 0 && index.oldest_ms() > 0 && index.oldest_ms() + kept_ms < node_.data_time_ms();
@@ -94,6 +94,7 @@ void Upkeep::trim_changes() {
   size_t left = kTrimmedATick;
   uint64_t bytes = 0;
   for (const auto& [id, partition] : partitions_) {
+    partition->changes.end_loan_if_due(node_.now.monotonic, node_.topology);
     for (; left > 0 && is_due(partition->changes); --left) partition->changes.trim(batch);
     bytes += partition->changes.bytes();
   }

@@ -112,6 +112,7 @@ void Coordinator::perform(const Request& request, const ReplyTo& to, Instant dea
   if (canary("waiting_forward_sent_back") ? refused.overtakes(to) : refused.overtakes_after_wait(to))
     return term_.replies.reject(to, Errc::unavailable, kWouldOvertake);
   if (info_of(request.op).site == OpSite::coordinator) return Handlers{*this, request, to, deadline}.call();
+  scheduler_.cuts().close_due_cuts();
   if (to.weak && write_without_quorum(request, to, deadline)) return;
   if (scheduler_.take(request, to, deadline)) return;
   if (!request.seen.empty()) term_.raise_to_seen(request);

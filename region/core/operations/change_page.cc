@@ -131,7 +131,8 @@ class ChangeWalk {
   bool is_full() const { return work_ >= kWorkOfChange * query_.page_size || bytes_ >= kChangePageBytes; }
   bool selects(KeyView key) const {
     return key.starts_with(query_.prefix) && query_.database.value_or(key.database()) == key.database() &&
-           !is_own(key) && !is_unmarked_record(data_, key);
+           ((query_.skipped_databases >> key.database()) & 1) == 0 && !is_own(key) &&
+           !is_unmarked_record(data_, key);
   }
 
   // The `report` functions return false if the page has become full before they were finished.
@@ -573,7 +574,8 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
 Result<Response> page_of_changes(const NodeState& node, Partition& partition, const Request& request) {
   auto query = change_query_of(request);
   if (!query) return query.error();
-  if (!partition.changes.is_on()) return {Errc::invalid, kFeedIsOff};
+  const bool has_feed = node.topology.feed_hours != 0;
+  if (!has_feed && !query->borrows_index) return {Errc::invalid, kFeedIsOff};
   if (request.local || (request.r != 0 && request.r < partition.members().r()))
     return {Errc::invalid, "the change feed shows only committed data, so it needs the region's read quorum"};
   auto cursor = cursor_of(partition.data(), *query,
@@ -581,13 +583,14 @@ Result<Response> page_of_changes(const NodeState& node, Partition& partition, co
   if (!cursor) return cursor.error();
   if (const Status whole = check_has_all_keys(node, partition); !whole) return whole.error();
   if (const Status still = check_is_not_merging(partition); !still) return still.error();
+  if (!has_feed) partition.changes.lend(node.now.monotonic);
   query->page_size = grown_page_size(query->page_size, *cursor, partition.data().clock());
   partition.tell_time();  // Readers need the present time even if no key of the partition expires.
   Result<ChangePage> page = read_changes(node, partition, *query, std::move(*cursor), request.key);
   if (!page) return page.error();
   ++partition.changes.served.pages;
   if (page->reset > ResetCause::start) ++partition.changes.served.resets;
-  if (page->reset == ResetCause::trimmed) partition.changes.served.too_late_ms = node.now.wall_ms;
+  if (page->reset == ResetCause::trimmed && has_feed) partition.changes.served.too_late_ms = node.now.wall_ms;
   page->time_ms = partition.data().lead().to_real(page->time_ms);
   for (Change& change : page->changes) to_real_times(partition.data(), change.piece);
   Response response = response_of(*page);

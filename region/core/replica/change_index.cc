@@ -19,6 +19,7 @@ constexpr uint64_t kChangeBlockBytes = 7'900;
 // Under a small size limit, the blocks shrink so that each partition can have this many.
 constexpr uint64_t kChangeBlocksMin = 4;
 constexpr size_t kFoldedStartsOfNode = 16;
+constexpr Duration kIndexLentFor = Duration::seconds(60);
 constexpr char kChangeHeads = 'u', kChangeBlocks = 'v';
 
 Bytes change_key(char letter, PartitionId partition, uint64_t number) {
@@ -48,8 +49,19 @@ struct ChangeIndex::Head {
 void ChangeIndex::configure(const topology::Topology& topology) {
   block_bytes_ =
       std::min(kChangeBlockBytes, topology.feed_bytes_max / topology.placement.partitions / kChangeBlocksMin);
-  const bool is_wanted = topology.feed_hours != 0;
+  const bool is_wanted = topology.feed_hours != 0 || is_lent();
   if (std::exchange(state_.is_on, is_wanted) != is_wanted) discard();
+}
+
+void ChangeIndex::lend(Instant now) {
+  lent_until_ = now + kIndexLentFor;
+  if (!std::exchange(state_.is_on, true)) discard();
+}
+
+void ChangeIndex::end_loan_if_due(Instant now, const topology::Topology& topology) {
+  if (!lent_until_ || now < *lent_until_) return;
+  lent_until_.reset();
+  configure(topology);
 }
 
 void ChangeIndex::begin_entry(const Dot& dot, size_t keys, crdt::Hlc stamp) {

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "crdt/base/time.h"
 #include "crdt/replica/replica.h"
 #include "storage/interface/store.h"
 #include "topology/topology.h"
@@ -25,6 +26,11 @@ class ChangeIndex {
   // Adopts the topology's settings. Turning the feed on or off discards the index.
   void configure(const topology::Topology& topology);
   bool is_on() const { return state_.is_on; }
+  // Keeps the index on for a while although the feed is off, so that a backup can correct its dump. A loan is
+  // not stored. Its loss only causes a reset, like any other gap in the index.
+  void lend(Instant now);
+  bool is_lent() const { return lent_until_.has_value(); }
+  void end_loan_if_due(Instant now, const topology::Topology& topology);
 
   // -- Writing. These three functions require is_on().
 
@@ -105,6 +111,7 @@ class ChangeIndex {
   const crdt::Replica& data_;
   State state_;
   size_t block_bytes_ = 0;
+  std::optional<Instant> lent_until_;
   Actor last_actor_;                           // This actor has issued the last entry's dot.
   mutable std::optional<uint64_t> oldest_ms_;  // This caches the time of the oldest stored block.
 };

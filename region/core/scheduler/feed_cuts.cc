@@ -69,8 +69,7 @@ void FeedCuts::answer(const Request& request, const ReplyTo& to, Instant deadlin
 
 void FeedCuts::tick() {
   for (auto cut = cuts_.begin(); cut != cuts_.end();) {
-    if (!cut->closed_at && term_.next_stamp() > cut->query.cut && check_is_not_merging(term_.partition))
-      close(*cut);
+    close_if_due(*cut);
     if (cut->closed_at && !cut->awaited.empty() &&
         term_.now() - *cut->closed_at > kOpenPartsAwaitedFor + term_.node.peers.distance() * 6)
       fail(*cut);
@@ -135,6 +134,11 @@ std::optional<ChangePage> FeedCuts::read_pages(Cut& cut, ChangeQuery query) {
       return page;
     query.cursor = std::move(page.cursor);
   }
+}
+
+void FeedCuts::close_if_due(Cut& cut) {
+  if (!cut.closed_at && term_.next_stamp() > cut.query.cut && check_is_not_merging(term_.partition))
+    close(cut);
 }
 
 void FeedCuts::close(Cut& cut) {

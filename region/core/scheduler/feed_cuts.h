@@ -41,6 +41,11 @@ class FeedCuts {
   // Serves Op::changes.
   void read(const Request& request, const ReplyTo& to, Instant deadline);
   void tick();
+  // Call this before a request is performed. A write that begins after a cut's time then stays out of the
+  // cut.
+  void close_due_cuts() {
+    for (Cut& cut : cuts_) close_if_due(cut);
+  }
   // Rejects the requests that time out by `due`.
   void expire(Errc code, const char* why, Instant due);
 
@@ -72,6 +77,7 @@ class FeedCuts {
 
   CutState ordinary_state() const;
   bool may_arm(crdt::Hlc cut) const;
+  void close_if_due(Cut& cut);
   void close(Cut& cut);
   std::optional<ChangePage> read_pages(Cut& cut, ChangeQuery query);
   bool add_part(Cut& cut, const Dot& dot);

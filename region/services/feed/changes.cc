@@ -22,10 +22,13 @@ struct ChangeOptions {
   bool names_only = false;
   uint32_t page_size = kChangesMax;
   crdt::Hlc cut = {};
-  bool skips_expiries = false;
+  bool skips_expiries = false, borrows_index = false;
+  uint16_t skipped_databases = 0;
   void fields(auto& io) {
+    const bool is_of_backup = borrows_index || skipped_databases != 0;
     io(database_plus_one, names_only, page_size);
-    io.behind(cut != crdt::Hlc{} || skips_expiries, cut, skips_expiries);
+    io.behind(cut != crdt::Hlc{} || skips_expiries || is_of_backup, cut, skips_expiries);
+    io.behind(is_of_backup, borrows_index, skipped_databases);
   }
 };
 
@@ -130,7 +133,12 @@ Result<FeedCursor> decode_feed_cursor(BytesView bytes) {
 Request changes_request(const Key& routing_key, const ChangeQuery& query) {
   Request request{.op = Op::changes, .key = routing_key, .value = query.prefix, .args = {query.cursor}};
   const ChangeOptions options{static_cast<uint8_t>(query.database ? *query.database + 1 : 0),
-                              query.names_only, query.page_size, query.cut, query.skips_expiries};
+                              query.names_only,
+                              query.page_size,
+                              query.cut,
+                              query.skips_expiries,
+                              query.borrows_index,
+                              query.skipped_databases};
   crdt::encode_typed(kFeedVersion, options, request.args.emplace_back());
   return request;
 }
@@ -147,7 +155,9 @@ Result<ChangeQuery> change_query_of(const Request& request) {
                     .names_only = options.names_only,
                     .page_size = std::min(options.page_size, kChangesMax),
                     .cut = options.cut,
-                    .skips_expiries = options.skips_expiries};
+                    .skips_expiries = options.skips_expiries,
+                    .borrows_index = options.borrows_index,
+                    .skipped_databases = options.skipped_databases};
   if (options.database_plus_one > 0) query.database = static_cast<uint8_t>(options.database_plus_one - 1);
   return query;
 }

@@ -35,6 +35,10 @@ struct ChangeQuery {
   // If this is set, the coordinator waits for that time, and then sends the pages of a cut (CutState).
   crdt::Hlc cut = {};
   bool skips_expiries = false;  // The page omits the keys of which a part has expired without an update.
+  // While the feed is off, the coordinator indexes the partition's changes until a minute after this request.
+  bool borrows_index = false;
+  // Bit d lets the page omit database d, and count its changes as reported. Older nodes omit nothing.
+  uint16_t skipped_databases = 0;
 };
 
 // A coordinator accepts a cut that lies at most this far ahead.

@@ -25,14 +25,18 @@ bool CutRounds::is_whole() const {
   });
 }
 
+bool CutRounds::is_round_answered() const {
+  return cut_ != crdt::Hlc{} &&
+         std::ranges::all_of(readers_, [this](const Reader& reader) { return reader.answered == cut_; });
+}
+
 void CutRounds::note_complete(size_t reader, crdt::Hlc asked, const CutState& state, Instant now) {
   readers_[reader] = {state, asked, now};
 }
 
 bool CutRounds::advance(Instant now) {
   const bool was_in_round = cut_ != crdt::Hlc{};
-  const auto has_answered = [this](const Reader& reader) { return reader.answered == cut_; };
-  if (was_in_round && now < round_ends_ && !std::ranges::all_of(readers_, has_answered)) return false;
+  if (was_in_round && now < round_ends_ && !is_round_answered()) return false;
   const bool has_succeeded = is_whole();
   if (was_in_round) {
     // A single failure can have many causes. Repeated failures suggest that the requests come too late.
@@ -45,7 +49,8 @@ bool CutRounds::advance(Instant now) {
     return reader.state && now - reader.heard < kCutPatience;
   };
   const bool has_transactions = was_in_round && latest() > latest_before_;
-  if ((has_succeeded && !has_transactions) || !std::ranges::all_of(readers_, is_recent)) return was_in_round;
+  const bool is_needless = has_succeeded && !has_transactions && !is_demanded_;
+  if (is_needless || !std::ranges::all_of(readers_, is_recent)) return was_in_round;
   begin_round(now);
   return true;
 }

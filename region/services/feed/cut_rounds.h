@@ -21,6 +21,10 @@ class CutRounds {
 
   // Returns whether the latest complete pages of all partitions hold each transaction whole or not at all.
   bool is_whole() const;
+  // From now on, one round follows the other, even while ordinary pages hold whole transactions.
+  void demand_rounds() { is_demanded_ = true; }
+  // Returns whether all partitions have answered the present round, and their pages are whole.
+  bool has_cut() const { return is_round_answered() && is_whole(); }
   // Ends and begins rounds. The owner calls this after it has used is_whole(), and before its next requests.
   // Returns true if a round has begun or ended. All readers are due when a round begins.
   bool advance(Instant now);
@@ -42,6 +46,7 @@ class CutRounds {
   };
 
   crdt::Hlc latest() const;
+  bool is_round_answered() const;
   void begin_round(Instant now);
 
   std::vector<Reader> readers_;
@@ -49,6 +54,7 @@ class CutRounds {
   Instant round_ends_;
   Duration lead_;  // The requests have this much time to reach their coordinators.
   uint32_t failed_rounds_ = 0;
+  bool is_demanded_ = false;
 };
 
 }  // namespace atolldb::region

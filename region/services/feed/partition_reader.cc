@@ -154,7 +154,8 @@ Request PartitionReader::request(Instant now, crdt::Hlc cut) {
                     ? dump_request(routing_key_, {at_.dump_cursor, options_.prefix, options_.database,
                                                   std::min(options_.page_size, kDumpKeysMax)})
                     : changes_request(routing_key_, {at_.cursor, options_.prefix, options_.database,
-                                                     options_.names_only, options_.page_size, cut});
+                                                     options_.names_only, options_.page_size, cut, false,
+                                                     options_.borrows_index, options_.skipped_databases});
   out.session = true;
   return out;
 }

@@ -55,6 +55,9 @@ struct ReaderOptions {
   uint32_t page_size = kChangesMax;               // This limits the pages of dumps, too.
   Duration interval = Duration::seconds(1);       // This lies between a complete page's request and the next.
   Duration behind_limit = Duration::seconds(60);  // A region that stays behind for so long causes a reset.
+  // These two members are as in a ChangeQuery. The steps of a reset also have the skipped databases.
+  bool borrows_index = false;
+  uint16_t skipped_databases = 0;
 };
 
 // Returns whether the partition can hold keys of the database, or of any database if none is given.
