@@ -255,6 +255,27 @@ class Files(unittest.TestCase):
             shutil.copytree(self.folder, self.dir / name)
             self.atoll("backup", "verify", name)
 
+    def test_a_mistyped_or_unexpanded_place_is_refused_unless_it_is_in_use(self):
+        before = sorted(self.dir.iterdir())
+        for place in ("s3//b/f", "S3;//b/f", "https//127.0.0.1/b", "~/b", "~", "~ann/b", "$HOME/b", "'/b'"):
+            for command in ("backup --to", "backup start", "restore", "backup --to b --metrics-file"):
+                self.assertIn("put ./ before it", self.atoll(*command.split(), place, status=2))
+        self.assertEqual(sorted(self.dir.iterdir()), before)
+        for name in ("~/b", "s3/b", "old//b"):
+            shutil.copytree(self.folder, self.dir / name)
+            self.atoll("backup", "verify", name)
+
+    def test_every_option_reads_durations_alike(self):
+        for span in ("90s", "2w", "6mo", "1y", "14days", "1d12h"):
+            for command in ("backup --to b --keep", "backup --to b --every", "expire k", "set k v --expires-in"):
+                self.assertIn("no-cluster.toml", self.atoll(*command.split(), span, status=1))
+        for command in ("restore b --retry-limit 2min", "get k --deadline 1.5s", "topology feed 2d"):
+            self.assertIn("no-cluster.toml", self.atoll(*command.split(), status=1))
+        self.atoll("backup", "list", "b", "--newer-than", "1000y")
+        for command, text in (("backup --to b --keep 6M", "mo for months"), ("backup --to b --keep 14", "such as"),
+                              ("backup --to b --keep 5ms", "at least a second"), ("topology feed 90m", "whole hours")):
+            self.assertIn(text, self.atoll(*command.split(), status=2))
+
     def test_a_foreign_backup_is_named(self):
         ours = re.search(r"id (\w+)\): move", self.refuse_foreign({}, "another cluster"))[1]
         self.refuse_foreign({"cluster_id": ours}, "another chain")
@@ -280,7 +301,7 @@ class Files(unittest.TestCase):
                            (backup(KEY + KEY.replace(b'1","key', b'0","key')), "line 3: the key \"a\" is out of order"),
                            (backup(KEY.replace(b"}", b',"more":true}')), 'has "more"'),
                            (backup(KEY.replace(b"value", b"list")), 'line 2: found the name "list"'),
-                           (backup(header={"atoll": 5}), "format 5"),
+                           (backup(header={"atoll": 6}), "format 6"),
                            (KEY, "is not a backup"),
                            (b"", "is empty")):
             with self.subTest(text):

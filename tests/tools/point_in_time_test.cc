@@ -149,6 +149,33 @@ TEST_CASE("patches: random changes pass through runs and increments, the chain e
   }
 }
 
+TEST_CASE("patches: partitions are reset between random changes, the chain has only the later changes") {
+  const Recorded folder;
+  folder.back_up("Aa", 0);
+  Prng dice(2);
+  for (const size_t held_bytes_max : {size_t{1}, size_t{4'000}, ChangeSorter::kHeldBytesMax})
+    for (int run = 0; run < 20; ++run) {
+      Chain chain = std::move(choose_backup(folder.path(), std::nullopt)->chain);
+      PlainCopy copy = copy_of(chain);
+      ChangeSorter sorter({}, held_bytes_max);
+      uint64_t time_ms = 1;
+      for (uint64_t count = dice.below(60); count > 0; --count) {
+        if (dice.below(15) == 0) {
+          const bool is_second = dice.below(2) == 1;
+          sorter.reset(is_second ? 1 : 0, 2);
+          std::erase_if(copy.keys,
+                        [&](const auto& key) { return Bytes("45A").contains(key.first) == is_second; });
+        }
+        Line line = random_change(dice, ++time_ms);
+        copy.apply(line, time_ms);
+        REQUIRE(sorter.add(Line(line)));
+      }
+      REQUIRE(sorter.append_to(chain, time_ms));
+      copy.drop_expired(time_ms);
+      REQUIRE((copy_of(chain).keys == copy.keys));
+    }
+}
+
 TEST_CASE("patches: one key outweighs the sorter's memory, all of its items come back in pieces") {
   const Recorded folder;
   folder.back_up("", 0);

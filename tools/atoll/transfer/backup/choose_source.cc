@@ -71,9 +71,22 @@ Result<ChosenBackup> find_source(const Arguments& arguments) {
 
 }  // namespace
 
+std::string caches_text(DatabaseSet databases) {
+  return (databases.count() > 1 ? "the caches in " : "the cache in ") + databases_text(databases);
+}
+
+void describe_content(JsonObject& object, const Header& header) {
+  std::string numbers;
+  for (uint8_t database = 0; database < kDatabases; ++database)
+    if (header.left_out[database]) numbers += (numbers.empty() ? "" : ",") + std::to_string(database);
+  if (!numbers.empty()) object.open("left_out") += "[" + numbers + "]";
+  if (header.is_torn) object.flag("torn", true);
+}
+
 void warn_of_content(const Arguments& arguments, const std::string& name, const Envelope& backup) {
   if (backup.summary.keys == uint64_t{0} && !backup.header.selection.is_everything())
     arguments.warn(name + " is empty, because the cluster had none of " + backup.header.selection.text());
+  if (backup.header.is_torn) arguments.warn(name + " is no snapshot, so it can hold a part of a transaction");
   for (const auto& [other, from_ms] : backup.header.lacks)
     arguments.warn(name + " may lack the writes of region " + printable(other) + " since " +
                    time_of(from_ms) + ", which had not reached region " + printable(backup.header.region));
@@ -86,7 +99,14 @@ Result<ChosenBackup> choose_source(const Arguments& arguments) {
   const BackupFile& full = chosen->chain.files().front();
   if (!arguments.secret_keys.empty() && !full.envelope().header.is_encrypted())
     arguments.warn(full.name() + " is not encrypted, so --decrypt-with was not needed");
-  warn_of_content(arguments, chosen->chain.newest().name(), chosen->chain.newest().envelope());
+  const BackupFile& newest = chosen->chain.newest();
+  warn_of_content(arguments, newest.name(), newest.envelope());
+  const DatabaseSet asked = arguments.selection.databases(), lacking = asked & chosen->chain.left_out();
+  if (lacking.none() || asked.all()) return chosen;
+  const std::string text = newest.name() + " has left out " + caches_text(lacking) +
+                           ", because `atoll backup` ran without --caches";
+  if (lacking == asked) return {Errc::not_found, text};
+  arguments.warn(text);
   return chosen;
 }
 

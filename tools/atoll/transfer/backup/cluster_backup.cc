@@ -10,6 +10,7 @@
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/topology/topology_apply.h"
+#include "tools/atoll/transfer/backup/retention.h"
 #include "tools/atoll/transfer/backup/take_backup.h"
 #include "tools/atoll/transfer/files/location.h"
 #include "tools/atoll/transfer/files/s3_request.h"
@@ -71,6 +72,8 @@ Status check_folder(const Arguments& arguments, const Cluster& cluster) {
   if (!folder && folder.error().code != Errc::not_found) return folder.error();
   if (folder)
     if (Status same = check_same_source(*folder, cluster, arguments); !same) return same;
+  if (folder)
+    if (Status confirmed = confirm_retention(arguments, *folder); !confirmed) return confirmed;
   const std::string probe = path_in(arguments.path, ".probe-" + std::to_string(wall_now_ms()));
   if (const auto written = send_to_store({.method = "PUT", .path = probe}); !written) return written.error();
   (void)send_to_store({.method = "DELETE", .path = probe, .is_retried = false});

@@ -35,6 +35,12 @@ constexpr int64_t kClockJumpMsMin = 1'000;
 
 Duration duration_of_ms(uint64_t ms) { return Duration::millis(static_cast<int64_t>(ms)); }
 
+// The changes and their base must leave out the same databases.
+Error caches_have_changed() {
+  return {Errc::refused,
+          "a database has become a cache or has ceased to be one, so the backup must start over"};
+}
+
 void publish_metrics(const Arguments& arguments, const BackupMetrics& metrics) {
   if (const Status written = write_metrics_file(arguments, metrics); !written)
     arguments.warn(written.error().message);
@@ -112,6 +118,7 @@ class Recording {
       if (status) status = reader_.check_progress();
       if (status) status = backup_.valid() ? collect_backup() : begin_backup_if_due();
       if (status) status = watch_.poll();
+      if (status && !arguments_.with_caches && !cluster_.check_same_caches()) status = caches_have_changed();
       if (status) status = check_files_if_due();
       if (status) status = mark_if_due();
       if (status) status = pages_.parts().poll();
@@ -205,6 +212,8 @@ class Recording {
   Status collect_backup() {
     if (backup_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return ok();
     const Result<Envelope> backup = backup_.get();
+    if (backup && backup->header.left_out != left_out_caches(arguments_, cluster_))
+      return caches_have_changed();
     metrics_.note(backup);
     metrics_due_ = {};
     backup_error_ = backup ? "" : public_text_of(backup.error());
@@ -360,7 +369,7 @@ Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetric
   Status checked = folder.refresh();
   if (checked) checked = check_same_source(folder.folder(), *cluster, arguments);
   if (!checked) return checked.error();
-  region::ReaderOptions options = feed_options_of(arguments);
+  region::ReaderOptions options = feed_options_of(arguments, *cluster);
   // A recording stays in one region, which falls behind its own pages only if it has lost disks.
   options.behind_limit = kLagWarningAfter;
   const auto cursors = feed::FeedReader::present_cursors(*cluster, options);

@@ -4,13 +4,18 @@
 #include <utility>
 
 #include "region/request/request_token.h"
-#include "tools/atoll/transfer/cluster/meter.h"
 
 namespace atolldb::tools::backup {
 namespace {
 
 // A header has at most 8 MiB, of which the topology may take half.
 constexpr size_t kCursorsBytesMax = 2U << 20;
+
+// A backup tries for so long to get a cut, unless --retry-limit is shorter.
+constexpr Duration kCutSoughtFor = Duration::seconds(30);
+// A round of cuts begins only if all partitions have answered lately.
+constexpr Duration kCollectorHurriesEvery = Duration::millis(500), kCollectorWait = Duration::millis(100);
+constexpr uint32_t kResetsOfPartitionMax = 5;
 
 // An incomplete page is a full page of work, even if all its updates have changed one key.
 uint64_t weight_of_step(const region::FeedStep& step) {
@@ -23,12 +28,17 @@ uint64_t weight_of_step(const region::FeedStep& step) {
 
 }  // namespace
 
-region::ReaderOptions feed_options_of(const Arguments& arguments) {
-  return {
-      .prefix = arguments.selection.prefix,
-      .database = arguments.selection.database,
-      .exact = true,
-      .page_size = arguments.page_keys < region::kDumpKeysMax ? arguments.page_keys : region::kChangesMax};
+DatabaseSet left_out_caches(const Arguments& arguments, const Cluster& cluster) {
+  const DatabaseSet caches = cluster.topology().cache_databases();
+  return arguments.with_caches || arguments.selection.database || caches.all() ? DatabaseSet() : caches;
+}
+
+region::ReaderOptions feed_options_of(const Arguments& arguments, const Cluster& cluster) {
+  return {.prefix = arguments.selection.prefix,
+          .database = arguments.selection.database,
+          .exact = true,
+          .page_size = arguments.page_keys < region::kDumpKeysMax ? arguments.page_keys : region::kChangesMax,
+          .skipped_databases = static_cast<uint16_t>(left_out_caches(arguments, cluster).to_ulong())};
 }
 
 Line line_of_change(region::Change&& change, uint64_t read_ms) {
@@ -45,48 +55,127 @@ Line line_of_change(region::Change&& change, uint64_t read_ms) {
 
 Result<Bytes> cursors_for_header(const Arguments& arguments, const Cluster& cluster) {
   if (cluster.topology().feed_hours == 0) return Bytes();
-  auto cursors = feed::FeedReader::present_cursors(cluster, feed_options_of(arguments));
+  auto cursors = feed::FeedReader::present_cursors(cluster, feed_options_of(arguments, cluster));
   // While the feed is being turned on or off, some coordinators refuse it.
   if (cursors ? cursors->size() > kCursorsBytesMax : cursors.error().code == Errc::invalid) return Bytes();
   return cursors;
 }
 
-Result<ChangesRead> read_changes_since(const Arguments& arguments, const Cluster& cluster, BytesView cursors,
-                                       uint64_t bytes_max, ChangeSorter& sorter) {
-  region::ReaderOptions options = feed_options_of(arguments);
+Status ChangeCollector::take_reset(const region::FeedStep& step) {
+  if (bytes_left_ || ++resets_[step.partition] > kResetsOfPartitionMax)
+    return {Errc::not_found,
+            "the change feed of partition " + std::to_string(raw(step.partition)) +
+                (bytes_left_ ? " has a gap since the last backup (" : " has had one gap after the other (") +
+                std::string(step.reset) + ")"};
+  sorter_.reset(raw(step.partition), cluster_.topology().placement.partitions);
+  return ok();
+}
+
+Status ChangeCollector::take(region::FeedStep&& step) {
+  if (is_closing_ && !unfinished_.contains(step.partition)) return ok();
+  if (!step.reset.empty())
+    if (Status taken = take_reset(step); !taken) return taken;
+  if (step.ends_reset) reset_ended_ = monotonic_now();
+  if (!step.reset.empty() || !step.changes.empty()) {
+    has_changed_ = true;
+    unfinished_.insert(step.partition);
+  }
+  if (bytes_left_) {
+    const uint64_t weight = weight_of_step(step);
+    if (weight > *bytes_left_)
+      return {Errc::not_found, "the changes since the last backup outweigh the keys"};
+    *bytes_left_ -= weight;
+  }
+  for (region::Change& change : step.changes) {
+    if (meter_ != nullptr) {
+      meter_->count_key();
+      meter_->admit(std::max<size_t>(1, change.piece.items.size()));
+    }
+    if (Status added = sorter_.add(line_of_change(std::move(change), step.time_ms)); !added) return added;
+  }
+  if (meter_ != nullptr) meter_->advance(read_ms_.size(), reader_.partitions());
+  if (!step.complete) return ok();
+  unfinished_.erase(step.partition);
+  read_ms_[step.partition] = step.time_ms;
+  auto token = region::join_tokens(token_, step.token);
+  if (!token) return token.error();
+  token_ = std::move(*token);
+  return ok();
+}
+
+Status ChangeCollector::catch_up(Meter* meter) {
+  meter_ = meter;
+  Status status = reader_.catch_up([this](region::FeedStep&& step) { return take(std::move(step)); });
+  meter_ = nullptr;
+  return status;
+}
+
+Status ChangeCollector::poll() {
+  if (monotonic_now() >= hurry_due_) {
+    hurry_due_ = monotonic_now() + kCollectorHurriesEvery;
+    reader_.hurry();
+  }
+  const Status polled =
+      reader_.poll([this](region::FeedStep&& step) { return take(std::move(step)); }, kCollectorWait);
+  return polled ? reader_.check_progress() : polled;
+}
+
+// If a whole pass over the partitions finds no change, the copy shows the moment before that pass. A quiet
+// region thus needs no cut, which takes half a second.
+Result<bool> ChangeCollector::reach_snapshot() {
+  reader_.seek_whole_transactions();
+  for (int pass = 0; pass < 2; ++pass) {
+    if (Status read = catch_up(); !read) return read.error();
+    if (!std::exchange(has_changed_, false) && unfinished_.empty() && reader_.has_whole_transactions())
+      return true;
+  }
+  reader_.seek_cuts();
+  const Duration patience = std::min(kCutSoughtFor, Duration::millis(cluster_.retry_limit_ms()));
+  for (const Instant began = monotonic_now(); !reader_.has_cut() || !unfinished_.empty();) {
+    const bool is_dumping = !reader_.complete_until();
+    if (!is_dumping && monotonic_now() > std::max(began, reset_ended_) + patience) return false;
+    if (Status polled = poll(); !polled) return polled.error();
+  }
+  return true;
+}
+
+Result<ChangesRead> ChangeCollector::finish() {
+  const Result<bool> is_snapshot = reach_snapshot();
+  if (!is_snapshot) return is_snapshot.error();
+  for (is_closing_ = true; !unfinished_.empty();)
+    if (Status polled = poll(); !polled) return polled.error();
+  ChangesRead read{.token = token_, .ended_ms = wall_now_ms()};
+  for (const auto& [partition, time_ms] : read_ms_) read.read_ms = std::min(read.read_ms, time_ms);
+  if (!*is_snapshot)
+    read.torn_because =
+        "the region had no moment with only whole transactions; look for very large transactions, "
+        "and for locked keys and wrong clocks in `atoll status`";
+  return read;
+}
+
+Result<feed::FeedReader> open_collecting_reader(const Arguments& arguments, const Cluster& cluster,
+                                                BytesView cursors) {
+  region::ReaderOptions options = feed_options_of(arguments, cluster);
   options.behind_limit = {};  // A region is behind its own earlier cursors only if it has lost disks.
   options.interval = Duration::seconds(86'400);
-  auto reader = feed::FeedReader::open(cluster, options, cursors);
+  options.borrows_index = cursors.empty();
+  if (!cursors.empty()) return feed::FeedReader::open(cluster, options, cursors);
+  const auto present = feed::FeedReader::present_cursors(cluster, options);
+  return present ? feed::FeedReader::open(cluster, options, *present) : present.error();
+}
+
+Result<ChangesRead> read_changes_since(const Arguments& arguments, const Cluster& cluster, BytesView cursors,
+                                       uint64_t bytes_max, ChangeSorter& sorter) {
+  auto reader = open_collecting_reader(arguments, cluster, cursors);
   if (!reader) return {Errc::not_found, reader.error().message};
+  ChangeCollector collector(cluster, std::move(*reader), sorter);
+  collector.limit_to(bytes_max);
   Meter meter("reading changes", arguments.rate);
-  ChangesRead read;
-  std::vector<bool> is_complete(reader->partitions());
-  uint64_t bytes = 0, completed = 0;
-  const Status status = reader->catch_up([&](region::FeedStep&& step) -> Status {
-    if (is_complete[raw(step.partition)]) return ok();
-    if (!step.reset.empty())
-      return {Errc::not_found, "the change feed of partition " + std::to_string(raw(step.partition)) +
-                                   " has a gap since the last backup (" + std::string(step.reset) + ")"};
-    bytes += weight_of_step(step);
-    if (bytes > bytes_max) return {Errc::not_found, "the changes since the last backup outweigh the keys"};
-    for (region::Change& change : step.changes) {
-      meter.count_key();
-      meter.admit(std::max<size_t>(1, change.piece.items.size()));
-      if (Status added = sorter.add(line_of_change(std::move(change), step.time_ms)); !added) return added;
-    }
-    meter.advance(completed, is_complete.size());
-    if (!step.complete) return ok();
-    is_complete[raw(step.partition)] = true;
-    ++completed;
-    auto token = region::join_tokens(read.token, step.token);
-    if (!token) return token.error();
-    read = {std::move(*token), std::min(read.read_ms, step.time_ms)};
-    return ok();
-  });
+  const Status caught_up = collector.catch_up(&meter);
+  Result<ChangesRead> read = caught_up ? collector.finish() : caught_up.error();
   // Cursors that the nodes refuse must not make every further backup fail.
-  if (!status && status.error().code == Errc::invalid) return {Errc::not_found, status.error().message};
-  if (!status) return status.error();
-  meter.finish();
+  if (!read && read.error().code == Errc::invalid) return {Errc::not_found, read.error().message};
+  if (read) meter.finish();
   return read;
 }
 

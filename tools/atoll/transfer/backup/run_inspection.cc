@@ -63,6 +63,7 @@ void print_entry_json(const std::string& name, const Result<Envelope>& envelope,
     object.number("changed", summary.changed);
     header.names_kept_keys() ? object.null("deleted") : object.number("deleted", summary.deleted);
     if (header.is_encrypted()) object.text("encrypted_to", header.seal.key_ids);
+    describe_content(object, header);
     object.number("file_bytes", envelope->file_bytes).text("sha256", summary.sha256);
   }
   if (envelope) add_numbers(object, "lacks", envelope->header.lacks);

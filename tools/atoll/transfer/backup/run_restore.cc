@@ -17,6 +17,7 @@
 #include "tools/atoll/transfer/cluster/dump.h"
 #include "tools/atoll/transfer/cluster/load_steps.h"
 #include "tools/atoll/transfer/cluster/plan.h"
+#include "tools/atoll/transfer/files/downloads.h"
 #include "tools/atoll/transfer/files/page_file.h"
 #include "tools/atoll/transfer/files/whole_strings.h"
 
@@ -50,8 +51,8 @@ void warn_if_shrunk(const Arguments& arguments, const ChosenBackup& chosen, uint
 
 class Restore {
  public:
-  Restore(const Arguments& arguments, const ChosenBackup& chosen, const Cluster& cluster, Selection selection)
-      : arguments_(arguments), chosen_(chosen), cluster_(cluster), selection_(std::move(selection)) {}
+  Restore(const Arguments& arguments, const ChosenBackup& chosen, const Cluster& cluster, Selection asked)
+      : arguments_(arguments), chosen_(chosen), cluster_(cluster), asked_(std::move(asked)) {}
 
   // Does everything that comes before the first write.
   Status prepare() {
@@ -78,8 +79,9 @@ class Restore {
           "siblings");
     for (const std::string& sentence : cluster_.cut_off_regions())
       arguments_.warn(sentence + "; a delete among those writes would still remove keys after the restore");
-    const bool changes_more =
-        (users_ && users_->changes_users()) || (settings_ && settings_->changes_settings());
+    const bool changes_more = (users_ && users_->changes_users()) ||
+                              (settings_ && settings_->changes_settings()) ||
+                              databases_.changes_used_database();
     if (arguments_.dry_run || (!plan_ && !changes_more)) return ok();
     status = confirm(arguments_);
     if (!status && arguments_.json) print_plan_json();
@@ -94,6 +96,7 @@ class Restore {
         std::cout << "nothing was written, because of --dry-run\n";
       return ok();
     }
+    if (Status set = databases_.run(arguments_, cluster_); !set) return unwritten(set.error());
     Status restored = restore_keys();
     record_deed(cluster_, selection_, audit::Kind::restore,
                 "restore of " + counted(survey_.keys(), "key") + " from " + chain_.newest().name() + moves_ +
@@ -123,7 +126,7 @@ class Restore {
   }
 
   Status plan_settings() {
-    warn_of_database_settings(arguments_, cluster_, header(), selection_);
+    databases_ = DatabasesRestore::plan(arguments_, cluster_, header(), asked_);
     if (!arguments_.with_settings) {
       if (!arguments_.json && !is_same_cluster() && has_settings_to_restore(header()))
         std::cout << "the backup also holds settings of the change feed or of notifications, which only "
@@ -334,6 +337,8 @@ class Restore {
         .number("ended_ms", chain_.newest().envelope().summary.ended_ms);
     if (users_) users_->describe(object);
     if (settings_) settings_->describe(object);
+    databases_.describe(object);
+    describe_content(object, header());
     add_numbers(object, "lacks", header().lacks);
     JsonObject plan(object.open("plan"));
     plan.number("missing", all.missing).number("different", all.different).number("equal", all.equal);
@@ -444,7 +449,10 @@ class Restore {
   const ChosenBackup& chosen_;
   const Chain& chain_ = chosen_.chain;
   const Cluster& cluster_;
-  const Selection selection_;  // It numbers the databases as the backup does.
+  // Both selections number the databases as the backup does. Of a cache that the backup has left out, only
+  // the setting is restored, and --delete spares the keys.
+  const Selection asked_;
+  const Selection selection_ = Selection::of(asked_.prefixes(), asked_.databases() & ~chain_.left_out());
   const Selection in_cluster_ = arguments_.map.in_target(selection_);
   const std::vector<Bytes> prefixes_ = selection_.prefixes();
   const std::string moves_ = arguments_.map.text(selection_);
@@ -455,6 +463,7 @@ class Restore {
   std::optional<Plan> plan_;                     // Absent if the cluster has none of the selected keys.
   std::optional<UsersRestore> users_;
   std::optional<SettingsRestore> settings_;
+  DatabasesRestore databases_;
   Bytes token_;
   // The read-back needs one prefix that the user may read, and checks any key that it is given.
   ReadBack read_back_{cluster_, in_cluster_.split_by_prefix().front()};
@@ -485,11 +494,14 @@ Status restore_only_users(const Arguments& arguments, const BackupFile& chosen) 
 }  // namespace
 
 Status run_restore(const Arguments& arguments) {
+  const DownloadKeeper downloads([&arguments](const std::string& text) { arguments.warn(text); });
   const auto chosen = choose_source(arguments);
   if (!chosen) return unwritten(chosen.error());
   if (arguments.only_users) return restore_only_users(arguments, chosen->chain.newest());
   if (!arguments.with_users && !arguments.json && !chosen->chain.newest().envelope().header.users.empty())
     std::cout << "the backup also holds users, which only --users restores\n";
+  if (const DatabaseSet caches = chosen->chain.left_out(); caches.any() && !arguments.json)
+    std::cout << "the backup has left out " << caches_text(caches) << "\n";
   // --delete must never reach keys that the backup was not asked to hold.
   const Selection& saved = chosen->chain.newest().envelope().header.selection;
   const std::optional<Selection> selection = arguments.selection.shared_with(saved);

@@ -5,6 +5,7 @@
 #include "region/services/pubsub/key_events.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/transfer/backup/cluster_watch.h"
+#include "tools/atoll/transfer/cluster/dump.h"
 #include "topology/databases.h"
 #include "topology/format.h"
 
@@ -29,22 +30,80 @@ Status check_may_change_settings(const Cluster& cluster) {
   return !probed && probed.error().code == Errc::forbidden ? probed : ok();
 }
 
+// A user who may not read the whole database has to assume that it has keys.
+bool may_have_keys(const Cluster& cluster, uint8_t database) {
+  Meter meter("looking for keys");
+  const auto occupied = has_keys(cluster, {.database = database}, meter);
+  return !occupied || *occupied;
+}
+
 }  // namespace
 
-void warn_of_database_settings(const Arguments& arguments, const Cluster& cluster, const Header& saved,
-                               const Selection& selection) {
+DatabasesRestore DatabasesRestore::plan(const Arguments& arguments, const Cluster& cluster,
+                                        const Header& saved, const Selection& selection) {
+  DatabasesRestore restore;
   const auto old = topology::parse(saved.topology, "the backup's topology");
+  std::optional<bool> may_operate;
   for (uint8_t database = 0; old && database < kDatabases; ++database) {
     auto then = topology::settings_of(*old, database);
     then.number = arguments.map.target_of(database);
     const auto now = topology::settings_of(cluster.topology(), then.number);
     if (then == now || !selection.has_database(database)) continue;
+    if (!may_operate) may_operate = static_cast<bool>(check_may_change_settings(cluster));
+    // Keys that go into another database are usually there to be inspected.
+    const bool is_copy = then.number != database || !selection.has_all_names();
+    const bool has_keys_now = may_have_keys(cluster, then.number);
+    const bool is_used = has_keys_now || now != topology::DatabaseSettings{.number = now.number};
+    const bool is_wanted =
+        arguments.with_settings ? then.cache_bytes_max == 0 || !has_keys_now : !is_used && !is_copy;
+    if (is_wanted && *may_operate) {
+      restore.wanted_.push_back(then);
+      restore.changes_used_database_ |= is_used;
+      continue;
+    }
     const std::string target = then.number == database ? "it" : "database " + std::to_string(then.number);
     arguments.warn("database " + std::to_string(database) + " had another setting in the backup's cluster (" +
                    topology::describe_database(then) + ") than " + target + " has here (" +
                    topology::describe_database(now) + "); " + topology::database_command(then, now) +
-                   " restores that setting");
+                   " restores that setting" + (is_wanted ? ", and needs the permission operate" : ""));
   }
+  if (!arguments.json && !restore.wanted_.empty())
+    std::cout << "plan for the databases: " << restore.text() << std::endl;
+  return restore;
+}
+
+std::string DatabasesRestore::text() const {
+  std::vector<std::string> changes;
+  changes.reserve(wanted_.size());
+  for (const topology::DatabaseSettings& one : wanted_)
+    changes.push_back("database " + std::to_string(one.number) + " (" + topology::describe_database(one) +
+                      ")");
+  return joined(changes);
+}
+
+void DatabasesRestore::describe(JsonObject& object) const {
+  if (!wanted_.empty()) object.bytes("databases_change", text());
+}
+
+Status DatabasesRestore::run(const Arguments& arguments, const Cluster& cluster) const {
+  if (wanted_.empty()) return ok();
+  const auto edit = [this](const topology::Revision&, topology::Topology& file) {
+    for (const topology::DatabaseSettings& one : wanted_) topology::set_database(file.databases, one);
+    return ok();
+  };
+  Progress progress(stderr);
+  const auto applied =
+      edit_topology(cluster, edit, {.no_wait = true, .prints_json = arguments.json}, progress);
+  if (applied) return ok();
+  std::vector<std::string> commands;
+  commands.reserve(wanted_.size());
+  for (const topology::DatabaseSettings& one : wanted_)
+    commands.push_back(
+        topology::database_command(one, topology::settings_of(cluster.topology(), one.number)));
+  const std::string failure = "cannot restore the settings of the databases: " + applied.error().message;
+  if (arguments.with_settings) return {applied.error().code, failure};
+  arguments.warn(failure + "\nThe keys are restored nevertheless. Afterwards, run " + joined(commands));
+  return ok();
 }
 
 bool has_settings_to_restore(const Header& saved) {

@@ -1,6 +1,6 @@
 #pragma once
 // `atoll restore --settings` restores the settings on which the readers of changes depend: the change feed,
-// and each region's keyspace notifications.
+// and each region's keyspace notifications. Every restore brings back the settings of the databases.
 
 #include <optional>
 #include <string>
@@ -32,10 +32,27 @@ class SettingsRestore {
   std::vector<std::string> changes_;
 };
 
-// Names the selected databases whose settings differ from those of the backup's cluster. No restore changes
-// these settings, because a cache's limit would evict the target's own keys.
-void warn_of_database_settings(const Arguments& arguments, const Cluster& cluster, const Header& saved,
+// Brings back the settings of the selected databases. A database that is in use keeps its own setting unless
+// the operator passes --settings, and never becomes a cache, which would evict its keys.
+class DatabasesRestore {
+ public:
+  // Prints what would change, and warns of the settings that stay different. `selection` numbers the
+  // databases as the backup does.
+  static DatabasesRestore plan(const Arguments& arguments, const Cluster& cluster, const Header& saved,
                                const Selection& selection);
+
+  bool changes_used_database() const { return changes_used_database_; }
+  void describe(JsonObject& object) const;
+  // This comes before the keys, so that a repeated restore finds it done. A failure is only a warning without
+  // --settings.
+  Status run(const Arguments& arguments, const Cluster& cluster) const;
+
+ private:
+  std::string text() const;
+
+  std::vector<topology::DatabaseSettings> wanted_;
+  bool changes_used_database_ = false;
+};
 
 // Returns whether the backup's cluster had the change feed or notifications on.
 bool has_settings_to_restore(const Header& saved);

@@ -11,9 +11,10 @@
 #include "tools/atoll/transfer/backup/choose_source.h"
 #include "tools/atoll/transfer/backup/cluster_watch.h"
 #include "tools/atoll/transfer/backup/feed_changes.h"
+#include "tools/atoll/transfer/backup/retention.h"
 #include "tools/atoll/transfer/backup/saved_users.h"
+#include "tools/atoll/transfer/backup/snapshot.h"
 #include "tools/atoll/transfer/cluster/audit.h"
-#include "tools/atoll/transfer/cluster/dump.h"
 #include "tools/atoll/transfer/cluster/load_steps.h"
 #include "tools/atoll/transfer/files/backup_writer.h"
 #include "tools/atoll/transfer/files/inventory.h"
@@ -29,33 +30,54 @@ constexpr uint64_t kMsOfDay = 86'400'000;
 // However small the full backup is, this many bytes of changes are read from the feed.
 constexpr uint64_t kFeedBytesMin = 16U << 20;
 
-// Only somebody who could read the cluster with this command's credential can compute an index.
+// An increment that compared its keys with those of its chain would download the whole chain.
+bool compares_by_index(const Arguments& arguments, const Header& header) {
+  return !arguments.recipients.empty() || (is_in_bucket(arguments.path) && header.is_exact);
+}
+
+// Only somebody who could read the cluster with this command's credential can compute an encrypted file's
+// index.
 Result<Encryption> encryption_of_dump(const Arguments& arguments, const Cluster& cluster,
-                                      const Chain* parent) {
-  if (arguments.recipients.empty()) return Encryption();
+                                      const Header& header, const Chain* parent) {
+  if (!compares_by_index(arguments, header)) return Encryption();
   Result<Bytes> index = parent != nullptr ? parent->newest().read_index() : Bytes();
   if (!index) return index.error();
   const auto own = cluster.key().secret();
-  std::string secret = own ? *own : "";
+  std::string secret = own && !arguments.recipients.empty() ? *own : "";
   for (const BytesView half : {"backup index 1", "backup index 2"})
     secret += hex_word(siphash24(cluster.topology().placement.seed, half));
   return Encryption{arguments.recipients, std::move(secret), std::move(*index)};
 }
 
+void note_if_torn(const Arguments& arguments, const ChangesRead& state, Header& header) {
+  header.is_torn = !state.torn_because.empty();
+  if (header.is_torn) arguments.warn("cannot take a snapshot: " + state.torn_because);
+}
+
 Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
                             const Chain* parent) {
-  auto encryption = encryption_of_dump(arguments, cluster, parent);
+  auto encryption = encryption_of_dump(arguments, cluster, header, parent);
   if (!encryption) return encryption.error();
-  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), parent, arguments.path,
-                      std::move(*encryption));
-  Meter meter("backing up", arguments.rate);
-  DumpOptions options{arguments.page_keys, arguments.path == "-" ? "" : arguments.path,
-                      [&arguments](const std::string& text) { arguments.warn(text); }, true};
-  options.exact = true;
-  auto token = dump(
-      cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); }, options);
-  if (!token) return token.error();
-  return writer.finish(wall_now_ms(), std::move(*token));
+  // The feed of nodes without the exact form lacks values that their dumps have.
+  auto snapshot = header.is_exact ? take_snapshot(arguments, cluster) : Snapshot();
+  if (!snapshot) return snapshot.error();
+  note_if_torn(arguments, snapshot->state, header);
+  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), parent,
+                      arguments.path == "-" ? "" : arguments.path, std::move(*encryption));
+  const std::optional<Chain>& keys = snapshot->keys;
+  if (!keys) {
+    auto token = dump_for_backup(arguments, cluster, [&writer](Line&& line) { return writer.add(line); });
+    return token ? writer.finish(wall_now_ms(), std::move(*token)) : token.error();
+  }
+  Meter meter("saving");
+  const Status written = keys->walk([&](Line&& line) {
+    if (!line.more) meter.count_key();
+    meter.advance_to(line.piece.hash);
+    return writer.add(line);
+  });
+  if (!written) return written.error();
+  meter.finish();
+  return writer.finish(snapshot->state.ended_ms, std::move(snapshot->state.token));
 }
 
 // Fails with Errc::not_found before it writes anything if the feed cannot serve.
@@ -65,19 +87,21 @@ Result<Envelope> write_from_feed(const Arguments& arguments, const Cluster& clus
   auto read =
       read_changes_since(arguments, cluster, parent.header.cursors, kFeedBytesMin + full_bytes, sorter);
   if (!read) return read.error();
-  const uint64_t ended_ms = wall_now_ms();
+  note_if_torn(arguments, *read, header);
   header.parent = parent.summary.sha256;
   header.from_feed = true;
   BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), nullptr, {},
                       {arguments.recipients});
   if (Status written = sorter.drain([&writer](Line&& line) { return writer.add(line); }); !written)
     return written.error();
-  return writer.finish(ended_ms, std::move(read->token), read->read_ms);
+  return writer.finish(read->ended_ms, std::move(read->token), read->read_ms);
 }
 
 // An increment from the feed does not read its chain, but backups must not pile up on a damaged file. Damage
-// by a program shows in the file's times. Damage by the disk shows only in the periodic checks.
+// by a program shows in the file's times. Damage by the disk shows only in the periodic checks. An object
+// store checks its own disks, and charges for downloads.
 bool is_due_for_check(const Folder& folder, size_t first, uint64_t now_ms) {
+  if (is_in_bucket(folder.path())) return folder.was_touched(first);
   return folder.was_touched(first) || (folder.entries().size() - first) % kIncrementsBetweenChecks == 0 ||
          folder.entries().back().envelope->header.began_ms / kMsOfDay != now_ms / kMsOfDay;
 }
@@ -114,19 +138,30 @@ Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, 
   const auto first = folder.first_of_chain(last);
   if (!first) return full_because(first.error());
   if (folder.is_worn_out(*first)) return full();
-  const auto parent = BackupFile::read_envelope(folder.entries()[last].path);
-  if (!parent) return full_because(parent.error());
+  auto parent_file = BackupFile::open_unchecked(folder.entries()[last].path);
+  if (!parent_file) return full_because(parent_file.error());
+  const Envelope parent = parent_file->envelope();
+  // All files of a chain hold the same databases, although an older version may have added the parent.
+  if (parent.header.left_out != header.left_out ||
+      folder.entries()[*first].envelope->header.left_out != header.left_out)
+    return full();
   // The parent may hold writes that are newer than its cursors, and only its own region is sure to have them.
-  if (!header.cursors.empty() && !parent->header.cursors.empty() && parent->header.region == header.region) {
-    if (is_due_for_check(folder, *first, header.began_ms))
-      if (const auto chain = folder.open_chain(last); !chain) return full_because(chain.error());
-    auto written = write_from_feed(arguments, cluster, out, header, *parent,
+  const bool tries_feed =
+      !header.cursors.empty() && !parent.header.cursors.empty() && parent.header.region == header.region;
+  const bool uses_only_index = is_in_bucket(arguments.path) && compares_by_index(arguments, header);
+  if ((tries_feed || uses_only_index) && is_due_for_check(folder, *first, header.began_ms))
+    if (const auto chain = folder.open_chain(last); !chain) return full_because(chain.error());
+  if (tries_feed) {
+    auto written = write_from_feed(arguments, cluster, out, header, parent,
                                    folder.entries()[*first].envelope->summary.bytes);
     if (written || written.error().code != Errc::not_found || out.size() > 0) return written;
     arguments.warn(written.error().message + "; reading all keys");
   }
-  if (parent->header.is_encrypted() && parent->header.from_feed) return full();  // The parent has no index.
-  const auto chain = folder.open_chain(last);
+  const bool has_index =
+      parent.header.is_encrypted() ? !parent.header.from_feed : parent.summary.index_bytes > 0;
+  if (compares_by_index(arguments, header) && !has_index) return full();
+  Result<Chain> chain = uses_only_index ? Chain() : folder.open_chain(last);
+  if (uses_only_index) chain->append(std::move(*parent_file));
   return chain ? write_dump(arguments, cluster, out, header, &*chain) : full_because(chain.error());
 }
 
@@ -141,6 +176,7 @@ std::string text_of_backup(const std::string& path, const Envelope& backup) {
         " (" + std::to_string(summary.changed) + " changed, " + std::to_string(summary.deleted) + " deleted)";
   text += ": " + (path == "-" ? "standard output" : path) + ", " +
           human_bytes(static_cast<double>(backup.file_bytes));
+  if (backup.header.left_out.any()) text += ", without " + caches_text(backup.header.left_out);
   if (!backup.header.users.empty()) text += ", with users";
   if (backup.header.is_encrypted()) text += ", encrypted to " + backup.header.seal.key_ids;
   return text;
@@ -165,6 +201,7 @@ void print_backup(std::ostream& out, const Arguments& arguments, const std::stri
     object.number("changed", summary.changed);
     backup.header.names_kept_keys() ? object.null("deleted") : object.number("deleted", summary.deleted);
     if (backup.header.is_encrypted()) object.text("encrypted_to", backup.header.seal.key_ids);
+    describe_content(object, backup.header);
     object.number("file_bytes", backup.file_bytes).number("began_ms", backup.header.began_ms);
     object.number("ended_ms", summary.ended_ms).text("sha256", summary.sha256).close();
     out << text + "\n" << std::flush;
@@ -185,6 +222,7 @@ void remove_old_files(const Arguments& arguments, const Cluster& cluster, Folder
                    " ahead of the cluster's, so --keep uses the cluster's clock; run NTP on all machines");
     trusted_ms = time->real_ms;
   }
+  if (!may_apply_retention(arguments, writer.folder(), trusted_ms)) return;
   const auto keep_from_ms = remove_pages_before(
       writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms, arguments.follow);
   const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
@@ -211,7 +249,10 @@ Result<Header> header_with_settings(const Arguments& arguments, const Cluster& c
 
 Header header_for(const Arguments& arguments, const Cluster& cluster) {
   const topology::Topology& topology = cluster.topology();
-  return {topology.cluster, topology.digest, cluster.region().name, wall_now_ms(), {}, arguments.selection};
+  Header header{topology.cluster,   topology.digest, cluster.region().name, wall_now_ms(), {},
+                arguments.selection};
+  header.left_out = left_out_caches(arguments, cluster);
+  return header;
 }
 
 Status check_same_source(const Folder& folder, const Cluster& cluster, const Arguments& arguments) {

@@ -288,6 +288,8 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
   uint64_t held_keys = 0;
   std::optional<Key> counted_key;
   while (!pages.at_end()) {
+    if (options.between_pages)
+      if (Status done = options.between_pages(); !done) return done.error();
     auto page = pages.next();
     if (!page) return page.error();
     if (pages.has_rewound()) {

@@ -20,6 +20,7 @@ struct DumpOptions {
   uint32_t partitions_in_flight = 3;
   bool whole_strings = false;  // A string in extents comes as one value with its siblings, if it fits.
   bool exact = false;          // The lines have all that backup format 4 holds.
+  std::function<Status()> between_pages = {};  // An error of this function ends the dump.
 };
 
 // Visits every line of the selected keys, and returns a session token that covers all of them. The lines of a

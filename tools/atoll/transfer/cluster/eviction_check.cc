@@ -9,7 +9,8 @@ namespace atolldb::tools::backup {
 
 // A silent node may have evicted keys. A restarted node has forgotten its count, so the size counts, too.
 bool EvictionCheck::ask(uint8_t database) {
-  const topology::Topology& file = cluster_.topology();
+  if (!file_) file_ = cluster_.latest_revision().file;  // A restore may have made the database a cache.
+  const topology::Topology& file = *file_;
   if (file.cache_bytes_max(database) == 0) return false;
   if (evicting_[database] || monotonic_now() < next_question_) return evicting_[database];
   diagnosis::Reports reports;

@@ -3,6 +3,7 @@
 // missing from a cache that has plenty of room.
 
 #include <bitset>
+#include <optional>
 
 #include "tools/atoll/connect/cluster.h"
 
@@ -17,6 +18,7 @@ class EvictionCheck {
 
  private:
   const Cluster& cluster_;
+  std::optional<topology::Topology> file_;
   std::bitset<kDatabases> evicting_;
   Instant next_question_{INT64_MIN};
 };

@@ -41,7 +41,10 @@ struct SavedCursors {
 class FeedReader::Impl {
  public:
   Impl(const Cluster& cluster, const region::ReaderOptions& options)
-      : cluster_(cluster), selection_{options.prefix, options.database}, calls_(cluster.client()) {
+      : cluster_(cluster),
+        selection_{options.prefix, options.database},
+        skipped_(options.skipped_databases),
+        calls_(cluster.client()) {
     for (Key& key : backup::own_routing_keys(cluster, options.whole_strings, options.exact)) {
       const PartitionId id{static_cast<uint16_t>(partitions_++)};
       if (!region::has_feed(cluster.topology().placement, id, options.database)) continue;
@@ -191,7 +194,10 @@ class FeedReader::Impl {
     if (cuts_ && step && !step->reset.empty()) cuts_->note_reset(index);
     if (cuts_ && step && step->complete)
       cuts_->note_complete(index, asked_cut, region::cut_state_of(response), monotonic_now());
-    return step ? (*sink_)(std::move(*step)) : ok();
+    if (!step) return ok();
+    std::erase_if(step->changes,
+                  [this](const auto& change) { return skipped_[change.piece.key.database()]; });
+    return (*sink_)(std::move(*step));
   }
 
   std::optional<Error> trouble(Duration span, Errc code) const {
@@ -214,6 +220,7 @@ class FeedReader::Impl {
 
   const Cluster& cluster_;
   const backup::Selection selection_;
+  const backup::DatabaseSet skipped_;
   Calls calls_;
   std::vector<Followed> followed_;
   uint32_t partitions_ = 0;
@@ -264,6 +271,12 @@ void FeedReader::hurry() { impl_->hurry(); }
 void FeedReader::seek_whole_transactions() { impl_->cuts_.emplace(impl_->followed_.size()); }
 
 bool FeedReader::has_whole_transactions() const { return impl_->cuts_ && impl_->cuts_->is_whole(); }
+
+void FeedReader::seek_cuts() {
+  if (impl_->cuts_) impl_->cuts_->demand_rounds();
+}
+
+bool FeedReader::has_cut() const { return impl_->cuts_ && impl_->cuts_->has_cut(); }
 
 Status FeedReader::catch_up(const FeedSink& sink) {
   hurry();

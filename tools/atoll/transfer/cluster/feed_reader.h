@@ -44,8 +44,13 @@ class FeedReader {
   // From now on, the reader regularly brings about a state in which has_whole_transactions() holds.
   void seek_whole_transactions();
   // Returns whether the latest complete steps hold each transaction of this region whole or not at all.
-  // Requires: seek_whole_transactions() was called before the first poll().
+  // Only the steps since seek_whole_transactions() count.
   bool has_whole_transactions() const;
+  // From now on, the reader asks all partitions for the same moment, again and again. Requires:
+  // seek_whole_transactions() has been called.
+  void seek_cuts();
+  // Returns whether the latest steps are complete, show such a moment, and hold whole transactions.
+  bool has_cut() const;
   // Describes the partitions whose requests have brought no step for `span`, if there are any.
   std::optional<Error> trouble(Duration span) const;
   // Fails if a partition has been unavailable for the cluster's retry limit.

@@ -11,7 +11,7 @@
 namespace atolldb::tools::backup {
 namespace {
 
-constexpr size_t kReadBytes = 64u << 10;
+constexpr size_t kReadBytes = 64u << 10, kHeaderReadBytes = 2u << 10;
 // A header holds the topology file, the cursors and the users, each of a few MiB at most.
 constexpr size_t kHeaderBytesMax = 16u << 20;
 constexpr BytesView kZstdMagic = "\x28\xb5\x2f\xfd";
@@ -19,7 +19,7 @@ constexpr BytesView kZstdMagic = "\x28\xb5\x2f\xfd";
 }  // namespace
 
 Result<Envelope> BackupFile::read_envelope(const std::string& path) {
-  auto file = load(File::open(path), false);
+  auto file = open_unchecked(path);
   if (!file) return file.error();
   return std::move(file->envelope_);
 }
@@ -104,6 +104,7 @@ Status BackupFile::unlock(const Keyring& keys) {
 Result<Bytes> BackupFile::read_index() const {
   Bytes index;
   if (Status read = file_.read(lines_end_, envelope_.summary.index_bytes, index); !read) return read.error();
+  if (!envelope_.header.is_encrypted()) index.erase(0, kIndexHeadBytes);
   return index;
 }
 
@@ -123,7 +124,9 @@ Error LineCursor::damage_in_line(const std::string& reason) const {
 }
 
 Status LineCursor::read_input() {
-  const size_t bytes_max = stream_ ? kMessageBytes + CipherStream::kBytesAddedToMessage : kReadBytes;
+  const size_t bytes_max = stream_             ? kMessageBytes + CipherStream::kBytesAddedToMessage
+                           : lines_taken_ == 0 ? kHeaderReadBytes
+                                               : kReadBytes;
   const size_t bytes = std::min<uint64_t>(file_end_ - file_offset_, bytes_max);
   if (Status read = file_->file_.read(file_offset_, bytes, input_); !read) return read;
   file_offset_ += bytes;

@@ -21,6 +21,9 @@ class BackupFile {
   // Also checks the checksum of the whole file. "-" is standard input.
   static Result<BackupFile> open(const std::string& path);
 
+  // Reads only the header and the end line, like read_envelope().
+  static Result<BackupFile> open_unchecked(const std::string& path) { return load(File::open(path), false); }
+
   // Takes over a file that this process has just written.
   static Result<BackupFile> adopt(File file) { return load(std::move(file), false); }
 
@@ -29,7 +32,7 @@ class BackupFile {
   // An encrypted file yields its lines and its users only after unlock().
   bool is_locked() const { return envelope_.header.is_encrypted() && !stream_; }
   Status unlock(const Keyring& keys);
-  // Returns the digests of an encrypted file's segments, which needs no key.
+  // Returns the digests of the file's segments, which needs no key.
   Result<Bytes> read_index() const;
   // Returns "NAME is damaged: REASON".
   Error damage(const std::string& reason) const;

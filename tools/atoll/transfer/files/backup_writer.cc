@@ -23,16 +23,18 @@ BackupWriter::BackupWriter(File& out, Header header, const std::string& topology
         std::pair(ZSTD_c_checksumFlag, 1)})
     ensure(context_ && ZSTD_isError(ZSTD_CCtx_setParameter(context_.get(), parameter, value)) == 0,
            "zstd can compress");
+  const bool is_encrypted = !encryption.recipients.empty();
+  const bool has_index = !header.from_feed && (is_encrypted || !encryption.index_secret.empty());
   if (parent != nullptr) {
-    if (encryption.recipients.empty()) parent_ = std::make_unique<ChainCursor>(*parent);
+    if (!has_index) parent_ = std::make_unique<ChainCursor>(*parent);
     header.parent = parent->newest().envelope().summary.sha256;
   }
   header.seal = {};
-  plain_ = header_line(header, topology) + '\n';
+  header.is_segmented = has_index && !is_encrypted && parent != nullptr;
+  header_line_ = header_line(header, topology) + '\n';
   envelope_.header = std::move(header);
-  if (encryption.recipients.empty()) return;
-  begin_encryption(encryption.recipients);
-  if (!envelope_.header.from_feed)
+  if (is_encrypted) begin_encryption(encryption.recipients);
+  if (has_index)
     segments_ = std::make_unique<SegmentFilter>(encryption.index_secret, std::move(encryption.parent_index),
                                                 spool_folder, [this](BytesView text) { return write(text); });
 }
@@ -106,25 +108,44 @@ Status BackupWriter::compare(BytesView text) {
 Status BackupWriter::write(BytesView text) {
   plain_.append(text) += '\n';
   envelope_.summary.bytes += text.size() + 1;
-  return plain_.size() < kCompressAfterBytes ? ok() : compress(false);
+  return plain_.size() < kCompressAfterBytes ? ok() : compress_lines(false);
 }
 
-Status BackupWriter::compress(bool is_last) {
+Status BackupWriter::compress(BytesView plain, Ends ends) {
+  const ZSTD_EndDirective directive = ends == Ends::frame   ? ZSTD_e_end
+                                      : ends == Ends::block ? ZSTD_e_flush
+                                                            : ZSTD_e_continue;
   compressed_.resize(ZSTD_CStreamOutSize());
-  ZSTD_inBuffer in{plain_.data(), plain_.size(), 0};
+  ZSTD_inBuffer in{plain.data(), plain.size(), 0};
   for (bool done = false; !done;) {
     ZSTD_outBuffer out{compressed_.data(), compressed_.size(), 0};
-    const size_t left =
-        ZSTD_compressStream2(context_.get(), &out, &in, is_last ? ZSTD_e_end : ZSTD_e_continue);
+    const size_t left = ZSTD_compressStream2(context_.get(), &out, &in, directive);
     if (ZSTD_isError(left) != 0)
       return {Errc::io, std::string("cannot compress: ") + ZSTD_getErrorName(left)};
-    done = is_last ? left == 0 : in.pos == in.size;
-    if (Status written = encrypt_and_emit({compressed_.data(), out.pos}, is_last && done); !written)
+    done = ends == Ends::nothing ? in.pos == in.size : left == 0;
+    if (Status written = encrypt_and_emit({compressed_.data(), out.pos}, ends == Ends::frame && done);
+        !written)
       return written;
   }
+  return ok();
+}
+
+// The header has its own block, so that a reader of the header downloads no keys.
+Status BackupWriter::compress_lines(bool is_last) {
+  Status status = header_line_.empty() ? ok() : compress(std::exchange(header_line_, {}), Ends::block);
+  if (status) status = compress(plain_, is_last ? Ends::frame : Ends::nothing);
   out_.start_write_back();
   plain_.clear();
-  return ok();
+  return status;
+}
+
+// The head of a skippable frame is a magic number and the size (RFC 8878, 3.1.2).
+Bytes BackupWriter::index_part() const {
+  const Bytes& index = segments_->index();
+  if (stream_) return index;
+  Bytes head("\x5b\x2a\x4d\x18");
+  for (int shift = 0; shift < 32; shift += 8) head += static_cast<char>(index.size() >> shift);
+  return head + index;
 }
 
 Status BackupWriter::encrypt_and_emit(BytesView compressed, bool is_last) {
@@ -150,12 +171,11 @@ Result<Envelope> BackupWriter::finish(uint64_t ended_ms, Bytes token, uint64_t r
   envelope_.summary.ended_ms = ended_ms;
   envelope_.summary.token = std::move(token);
   Status status = segments_ ? segments_->finish() : delete_keys_before(nullptr);
-  if (segments_) {
-    envelope_.summary.changed = segments_->written_keys();
-    envelope_.summary.index_bytes = segments_->index().size();
-  }
-  if (status) status = compress(true);
-  if (status && segments_) status = emit(segments_->index());
+  const Bytes index = segments_ ? index_part() : Bytes();
+  envelope_.summary.index_bytes = index.size();
+  if (segments_) envelope_.summary.changed = segments_->written_keys();
+  if (status) status = compress_lines(true);
+  if (status) status = emit(index);
   if (status) status = out_.write(end_frame(envelope_.summary, checksum_));
   if (status) status = out_.sync();
   if (!status) return status.error();

@@ -2,7 +2,8 @@
 // Writes one backup file from the lines of all keys, which it receives in the order of their Place. For an
 // increment, it compares those lines with the parent chain in one merge pass. It then writes each changed key
 // whole, and each deleted key by name. A file from the feed receives only changes, and compares nothing.
-// An encrypted file cannot read its parent, and leaves the comparison to a SegmentFilter.
+// An encrypted file cannot read its parent, and a file in a bucket should not download it. Both leave the
+// comparison to a SegmentFilter.
 
 #include <cstdint>
 #include <memory>
@@ -18,7 +19,9 @@ namespace atolldb::tools::backup {
 
 struct Encryption {
   Recipients recipients;  // Without recipients, the file is not encrypted.
-  Bytes index_secret;     // If the parent had another secret, the increment holds all keys.
+  // An unencrypted file has an index only if this secret is set. If the parent had another secret, the
+  // increment holds all keys.
+  Bytes index_secret;
   Bytes parent_index;
 };
 
@@ -43,7 +46,10 @@ class BackupWriter {
   Status delete_keys_before(const Place* place);
   Status compare(BytesView text);
   Status write(BytesView text);
-  Status compress(bool is_last);
+  enum class Ends : uint8_t { nothing, block, frame };
+  Status compress(BytesView plain, Ends ends);
+  Status compress_lines(bool is_last);
+  Bytes index_part() const;
   void begin_encryption(const Recipients& recipients);
   Status encrypt_and_emit(BytesView compressed, bool is_last);
   Status emit(BytesView bytes);
@@ -56,7 +62,7 @@ class BackupWriter {
   Envelope envelope_;
   std::unique_ptr<ZSTD_CCtx_s, size_t (*)(ZSTD_CCtx_s*)> context_;
   Sha256 checksum_;
-  std::string text_, plain_, compressed_;
+  std::string header_line_, text_, plain_, compressed_;
 
   std::unique_ptr<ChainCursor> parent_;
   bool parent_must_move_ = true;  // The parent's current key has been dealt with.

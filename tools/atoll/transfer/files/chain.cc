@@ -67,14 +67,22 @@ Status Chain::unlock(const Keyring& keys) {
   return ok();
 }
 
-void Chain::append(BackupFile file, std::vector<bool> replaced) {
+DatabaseSet Chain::left_out() const {
+  DatabaseSet databases;
+  for (const BackupFile& file : files_) databases |= file.envelope().header.left_out;
+  return databases;
+}
+
+void Chain::append(BackupFile file, const std::vector<bool>& replaced) {
+  if (!replaced.empty()) first_files_.resize(replaced.size());
+  for (size_t partition = 0; partition < replaced.size(); ++partition)
+    if (replaced[partition]) first_files_[partition] = files_.size();
   files_.push_back(std::move(file));
-  replaced_ = std::move(replaced);
 }
 
 size_t Chain::first_file_for(uint64_t hash) const {
-  const Placement placement{.partitions = static_cast<uint32_t>(replaced_.size())};
-  return !replaced_.empty() && replaced_[raw(placement.partition_of(hash))] ? files_.size() - 1 : 0;
+  const Placement placement{.partitions = static_cast<uint32_t>(first_files_.size())};
+  return first_files_.empty() ? 0 : first_files_[raw(placement.partition_of(hash))];
 }
 
 Status Chain::walk(const LineVisitor& visit) const {

@@ -25,8 +25,10 @@ class Chain {
 
   const std::vector<BackupFile>& files() const { return files_; }
   const BackupFile& newest() const { return files_.back(); }
+  // Returns the databases that any file has left out.
+  DatabaseSet left_out() const;
   // Adds a temporary increment. For each partition, `replaced` may say that this file has all of its keys.
-  void append(BackupFile file, std::vector<bool> replaced = {});
+  void append(BackupFile file, const std::vector<bool>& replaced = {});
   // Visits every line of the keys that the newest backup holds. A chain that has no full backup yields the
   // sum of its changes instead, including deletions and patches.
   Status walk(const LineVisitor& visit) const;
@@ -38,7 +40,8 @@ class Chain {
   size_t first_file_for(uint64_t hash) const;
 
   std::vector<BackupFile> files_;
-  std::vector<bool> replaced_;
+  std::vector<size_t>
+      first_files_;  // This is empty, or has the result of first_file_for() for each partition.
 };
 
 // Walks over the keys of a chain.

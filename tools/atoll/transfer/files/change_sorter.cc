@@ -1,5 +1,8 @@
 #include "tools/atoll/transfer/files/change_sorter.h"
 
+#include <algorithm>
+
+#include "crdt/base/placement.h"
 #include "tools/atoll/transfer/files/backup_writer.h"
 
 namespace atolldb::tools::backup {
@@ -47,6 +50,23 @@ Status ChangeSorter::add(Line&& line) {
   return held_bytes_ < held_bytes_max_ ? ok() : spill();
 }
 
+void ChangeSorter::reset(uint32_t partition, uint32_t partitions) {
+  const Placement placement{.partitions = partitions};
+  const auto first_of = [&](uint32_t one) {
+    return one == partitions ? held_.end() : held_.lower_bound({placement.first_hash(one), {}});
+  };
+  held_.erase(first_of(partition), first_of(partition + 1));
+  held_resets_.resize(partitions);
+  held_resets_[partition] = true;
+}
+
+Status ChangeSorter::append_to(Chain& chain, uint64_t read_ms) {
+  if (Status added = add_run([this](const LineVisitor& visit) { return drain_held(visit); }, read_ms); !added)
+    return added;
+  for (Run& run : std::exchange(runs_, {})) chain.append(std::move(run.file), run.resets);
+  return ok();
+}
+
 Status ChangeSorter::drain(const LineVisitor& visit) {
   if (runs_.empty()) return drain_held(visit);
   if (Status spilled = spill(); !spilled) return spilled;
@@ -70,20 +90,24 @@ Status ChangeSorter::drain_held(const LineVisitor& visit) {
 Status ChangeSorter::drain_newest_runs(size_t count, const LineVisitor& visit) {
   Chain chain;
   const auto first = runs_.end() - static_cast<std::ptrdiff_t>(count);
-  for (auto run = first; run != runs_.end(); ++run) chain.append(std::move(*run));
+  for (auto run = first; run != runs_.end(); ++run) {
+    chain.append(std::move(run->file), run->resets);
+    held_resets_.resize(std::max(held_resets_.size(), run->resets.size()));
+    for (size_t i = 0; i < run->resets.size(); ++i) held_resets_[i] = held_resets_[i] || run->resets[i];
+  }
   runs_.erase(first, runs_.end());
   return chain.walk(visit);
 }
 
-Status ChangeSorter::add_run(const std::function<Status(const LineVisitor&)>& source) {
+Status ChangeSorter::add_run(const std::function<Status(const LineVisitor&)>& source, uint64_t read_ms) {
   auto file = File::temporary(spool_folder_);
   if (!file) return file.error();
   BackupWriter writer(*file, {.parent = "the earlier runs", .from_feed = true}, {}, nullptr, {});
   if (Status written = source([&writer](Line&& line) { return writer.add(line); }); !written) return written;
-  if (const auto finished = writer.finish(0, {}); !finished) return finished.error();
+  if (const auto finished = writer.finish(0, {}, read_ms); !finished) return finished.error();
   auto run = BackupFile::adopt(std::move(*file));
   if (!run) return run.error();
-  runs_.push_back(std::move(*run));
+  runs_.push_back({std::move(*run), std::exchange(held_resets_, {})});
   return ok();
 }
 

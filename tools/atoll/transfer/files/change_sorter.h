@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "tools/atoll/transfer/files/chain.h"
 #include "tools/atoll/transfer/files/patches.h"
 
 namespace atolldb::tools::backup {
@@ -22,8 +23,14 @@ class ChangeSorter {
 
   // Each line is one change: a deletion, a patch, or content that replaces the key.
   Status add(Line&& line);
-  // Visits the sum of all changes, and empties the sorter.
+  // Drops the partition's changes so far. The following changes replace all keys of the partition.
+  void reset(uint32_t partition, uint32_t partitions);
+  bool empty() const { return held_.empty() && runs_.empty() && held_resets_.empty(); }
+  // Visits the sum of all changes, and empties the sorter. Requires: reset() has not been called.
   Status drain(const LineVisitor& visit);
+  // Moves all changes to the end of the chain, or fails without changing the chain. `read_ms` is as in a
+  // Summary.
+  Status append_to(Chain& chain, uint64_t read_ms);
 
  private:
   struct HeldKey {
@@ -32,16 +39,22 @@ class ChangeSorter {
     std::vector<crdt::Piece> hidden = {};
   };
 
+  struct Run {
+    BackupFile file;
+    std::vector<bool> resets;  // Earlier runs do not count for these partitions. The vector may be empty.
+  };
+
   Status drain_held(const LineVisitor& visit);
   Status drain_newest_runs(size_t count, const LineVisitor& visit);
-  Status add_run(const std::function<Status(const LineVisitor&)>& source);
+  Status add_run(const std::function<Status(const LineVisitor&)>& source, uint64_t read_ms = 0);
   Status spill();
 
   const std::string spool_folder_;
   const size_t held_bytes_max_;
   std::map<Place, HeldKey> held_;
   size_t held_bytes_ = 0;
-  std::vector<BackupFile> runs_;  // The oldest run comes first.
+  std::vector<bool> held_resets_;  // The next run gets these resets.
+  std::vector<Run> runs_;          // The oldest run comes first.
   uint64_t spills_ = 0;
 };
 

@@ -45,7 +45,8 @@ std::string header_line(const Header& header, const std::string& topology) {
   std::string line;
   JsonObject object(line);
   const uint64_t plain_format = header.from_feed ? kFeedFormat : kDumpedFormat;
-  const uint64_t format = header.is_exact         ? kExactFormat
+  const uint64_t format = header.is_segmented     ? kSegmentedFormat
+                          : header.is_exact       ? kExactFormat
                           : header.is_encrypted() ? kEncryptedFormat
                                                   : plain_format;
   object.number("atoll", format).text("cluster", header.cluster).text("cluster_id", header.cluster_id);
@@ -53,6 +54,8 @@ std::string header_line(const Header& header, const std::string& topology) {
   header.is_full() ? object.null("parent") : object.text("parent", header.parent);
   if (!header.selection.prefix.empty()) object.text("prefix_base64", base64(header.selection.prefix));
   if (header.selection.database) object.number("database", *header.selection.database);
+  if (header.left_out.any()) object.number("left_out", header.left_out.to_ulong());
+  if (header.is_torn) object.flag("torn", true);
   if (header.partitions > 0) object.number("partitions", header.partitions);
   if (!header.cursors.empty()) object.text("cursors", base64(header.cursors));
   add_numbers(object, "lacks", header.lacks);
@@ -71,12 +74,15 @@ std::string header_line(const Header& header, const std::string& topology) {
 Result<Header> parse_header(std::string_view line) {
   JsonMembers members(line);
   const uint64_t version = members.number("atoll");
-  if (members.valid() && (version < kDumpedFormat || version > kExactFormat))
+  if (members.valid() && (version < kDumpedFormat || version > kSegmentedFormat))
     return {Errc::version, "found backup format " + std::to_string(version) + ", expected at most format " +
-                               std::to_string(kExactFormat) + "; use a newer `atoll`"};
+                               std::to_string(kSegmentedFormat) + "; use a newer `atoll`"};
   Header header{members.text("cluster"), members.text("cluster_id"), members.text("region"),
                 members.number("began_ms")};
-  header.is_exact = version == kExactFormat;
+  header.is_exact = version >= kExactFormat;
+  header.is_segmented = version == kSegmentedFormat;
+  header.is_torn = members.has("torn");
+  if (members.has("left_out")) header.left_out = members.number("left_out");
   if (version == kEncryptedFormat || (header.is_exact && members.has("seal")))
     header.seal = {members.text("encrypted_to"), members.decoded("seal", base64_decoded)};
   header.from_feed =
@@ -107,7 +113,7 @@ std::string claims_of(const Summary& summary) {
   object.number("deleted", summary.deleted)
       .number("bytes", summary.bytes)
       .number("ended_ms", summary.ended_ms);
-  if (summary.header_bytes > 0)
+  if (summary.header_bytes > 0 || summary.index_bytes > 0)
     object.number("header_bytes", summary.header_bytes).number("index_bytes", summary.index_bytes);
   object.text("token", region::token_text(summary.token)).open("sha256") += '"';
   return line;

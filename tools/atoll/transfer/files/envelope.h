@@ -17,11 +17,15 @@ namespace atolldb::tools::backup {
 
 // A backup of a cluster with older nodes has the lowest format that can express it, so that the commands of
 // those versions read it.
-inline constexpr uint64_t kDumpedFormat = 1, kFeedFormat = 2, kEncryptedFormat = 3, kExactFormat = 4;
+inline constexpr uint64_t kDumpedFormat = 1, kFeedFormat = 2, kEncryptedFormat = 3, kExactFormat = 4,
+                          kSegmentedFormat = 5;
 // A reader refuses a larger zstd window, which bounds its memory for each file of a chain.
 inline constexpr int kWindowLog = 18;
 // The compressed lines of an encrypted backup are cut into messages of this size.
 inline constexpr size_t kMessageBytes = 64U << 10;
+
+// The index of an unencrypted file is a skippable zstd frame, whose head has this size.
+inline constexpr size_t kIndexHeadBytes = 8;
 
 // Maps the names of regions to numbers.
 using ByRegion = std::map<std::string, uint64_t>;
@@ -40,12 +44,15 @@ struct Header {
   ByRegion notifications =
       {};                     // These are the bits of `notify-keyspace-events` in the regions that answered.
   std::string topology = {};  // Only readers set this field.
-  bool is_exact = true;       // The file has format 4.
+  bool is_exact = true;       // The file has format 4 or 5.
+  DatabaseSet left_out = {};  // These databases were caches, and the backup says nothing about their keys.
+  bool is_torn = false;  // The keys show different moments, although the backup has tried for a snapshot.
+  bool is_segmented = false;  // This unencrypted increment was compared with its parent's index.
 
   bool is_full() const { return parent.empty(); }
   bool is_encrypted() const { return !seal.empty(); }
   // Returns whether the file names the keys that it keeps from its parent, instead of the deleted keys.
-  bool names_kept_keys() const { return is_encrypted() && !is_full() && !from_feed; }
+  bool names_kept_keys() const { return (is_encrypted() || is_segmented) && !is_full() && !from_feed; }
 };
 
 struct Summary {
@@ -58,7 +65,8 @@ struct Summary {
   std::string sha256;  // The checksum of all bytes of the file that precede the checksum's digits.
   // In a file from the feed, every coordinator had reached this time. Data that was due by then is gone.
   uint64_t read_ms = 0;
-  // In an encrypted file, a readable header and index of these sizes surround the messages.
+  // In an encrypted file, a readable header and index of these sizes surround the messages. An unencrypted
+  // file may have an index too.
   uint64_t header_bytes = 0, index_bytes = 0;
 };
 

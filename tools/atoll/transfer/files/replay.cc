@@ -29,6 +29,7 @@ class Replay {
   Status extend(Chain& chain, uint64_t time_ms) {
     header_ = chain.newest().envelope().header;
     header_.lacks.clear();
+    header_.is_torn = false;
     for (const Timeline::Lack& lack : lacks_)
       if (lack.from_ms <= time_ms && time_ms <= lack.until_ms)
         header_.lacks.emplace(lack.region, lack.from_ms);
@@ -40,7 +41,7 @@ class Replay {
     if (!increment) return increment.error();
     std::vector<bool> replaced(ranges_.size());
     for (size_t i = 0; i < ranges_.size(); ++i) replaced[i] = ranges_[i].begin > 0;
-    chain.append(std::move(*increment), std::move(replaced));
+    chain.append(std::move(*increment), replaced);
     return ok();
   }
 

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "tools/atoll/transfer/files/downloads.h"
 #include "tools/atoll/transfer/files/s3_request.h"
 
 namespace atolldb::tools::backup {
 namespace {
 
+constexpr uint64_t kObjectHeadBytes = 2U << 10;  // This usually covers the header of a backup.
 constexpr uint64_t kObjectWindowBytesMin = 64U << 10, kObjectWindowBytesMax = 4U << 20;
 // S3 limits the number of parts. The small parts serve for 62 GiB, and all parts for 1.5 TiB.
 constexpr uint64_t kSmallUploadParts = 4'000, kUploadPartsMax = 10'000;
@@ -20,13 +22,13 @@ Result<S3Reply> get_object_range(const std::string& path, uint64_t offset, uint6
 }  // namespace
 
 Result<ObjectReader> ObjectReader::open(const std::string& path) {
-  auto reply = get_object_range(path, 0, kObjectWindowBytesMin);
+  auto reply = download(path, 0, kObjectHeadBytes);
   if (!reply) return reply.error();
   ObjectReader reader;
   reader.path_ = path;
   reader.etag_ = reply->etag;
   reader.size_ = reply->object_bytes;
-  reader.window_ = std::move(reply->body);
+  reader.head_ = reader.window_ = std::move(reply->body);
   return reader;
 }
 
@@ -35,9 +37,8 @@ Status ObjectReader::move_window(uint64_t offset) {
   if (offset >= size_) return changed;
   const bool moves_on = offset >= window_offset_ && offset - window_offset_ <= 2 * window_.size();
   const uint64_t bytes = std::min(
-      size_ - offset,
-      std::clamp<uint64_t>(moves_on ? 4 * window_.size() : 0, kObjectWindowBytesMin, kObjectWindowBytesMax));
-  auto reply = get_object_range(path_, offset, bytes);
+      {size_ - offset, moves_on ? 4 * window_.size() : kObjectWindowBytesMin, kObjectWindowBytesMax});
+  auto reply = download(path_, offset, bytes);
   if (!reply) return reply.error();
   if (reply->etag != etag_ || reply->body.size() != bytes) return changed;
   window_offset_ = offset;
@@ -48,6 +49,10 @@ Status ObjectReader::move_window(uint64_t offset) {
 Status ObjectReader::read(uint64_t offset, size_t bytes, Bytes& out) {
   for (out.clear(); out.size() < bytes;) {
     const uint64_t at = offset + out.size();
+    if (at < head_.size() && window_offset_ > 0) {
+      window_offset_ = 0;
+      window_ = head_;
+    }
     if (at < window_offset_ || at - window_offset_ >= window_.size())
       if (Status moved = move_window(at); !moved) return moved;
     out.append(window_, at - window_offset_, bytes - out.size());

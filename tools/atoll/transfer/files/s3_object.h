@@ -23,7 +23,7 @@ class ObjectReader {
 
   std::string path_, etag_;
   uint64_t size_ = 0, window_offset_ = 0;
-  Bytes window_;
+  Bytes head_, window_;
 };
 
 // The object appears only in finish(). A large object is sent as a multipart upload.

@@ -1,5 +1,5 @@
 #pragma once
-// Finds the changes for an encrypted increment, whose writer cannot read the parent. The keys are cut into
+// Finds the changes for an increment whose writer does not read the parent. The keys are cut into
 // *segments* of about 15 keys, at points that depend on their names, so a change affects only nearby
 // segments. A file's readable *index* has a keyed digest of each segment. An increment writes the segments
 // that the parent's index lacks, and names the ranges of the others (docs/internals/formats/backup.md).

@@ -8,6 +8,13 @@
 
 namespace atolldb::tools::backup {
 
+std::string databases_text(DatabaseSet databases) {
+  std::vector<std::string> numbers;
+  for (uint8_t number = 0; number < kDatabases; ++number)
+    if (databases[number]) numbers.push_back(std::to_string(number));
+  return (numbers.size() > 1 ? "databases " : "database ") + joined(numbers);
+}
+
 Selection Selection::of(std::vector<Bytes> prefixes, DatabaseSet databases) {
   std::ranges::sort(prefixes);
   std::vector<Bytes> disjoint;
@@ -52,14 +59,15 @@ std::optional<Selection> Selection::shared_with(const Selection& other) const {
 
 std::string Selection::text() const {
   if (is_everything()) return "all keys";
-  std::vector<std::string> quoted, numbers;
+  std::vector<std::string> quoted;
   for (const Bytes& one : prefixes()) quoted.push_back("\"" + printable(one) + "\"");
-  for (uint8_t number = 0; number < kDatabases; ++number)
-    if (has_database(number)) numbers.push_back(std::to_string(number));
   std::string out = "the keys";
   if (!has_all_names())
     out += (quoted.size() > 1 ? " with the prefixes " : " with the prefix ") + joined(quoted);
-  if (!databases().all()) out += (database ? " in database " : " in databases ") + joined(numbers);
+  if (databases().count() <= kDatabases / 2)
+    out += " in " + databases_text(databases());
+  else if (!databases().all())
+    out += " outside " + databases_text(~databases());
   return out;
 }
 

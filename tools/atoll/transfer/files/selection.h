@@ -13,6 +13,8 @@
 namespace atolldb::tools::backup {
 
 using DatabaseSet = std::bitset<kDatabases>;
+// Returns "database 1" or "databases 1 and 2".
+std::string databases_text(DatabaseSet databases);
 
 // A request to a server names one prefix, and one or all databases. `prefix` and `database` describe the
 // narrowest such request that covers the selection, and has() tells which keys of the reply are selected.

@@ -8,6 +8,7 @@
 #include "tools/atoll/transfer/backup/choose_source.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/cluster/dump.h"
+#include "tools/atoll/transfer/files/downloads.h"
 #include "tools/atoll/transfer/files/json_writer.h"
 #include "tools/atoll/transfer/files/whole_strings.h"
 #include "tools/atoll/transfer/mirror/exports.h"
@@ -43,8 +44,11 @@ Status export_cluster(const Arguments& arguments, Meter& meter, bool whole_strin
 }
 
 Status export_backup(const Arguments& arguments, Meter& meter, const LineVisitor& print) {
+  const backup::DownloadKeeper downloads([&arguments](const std::string& text) { arguments.warn(text); });
   const auto chosen = backup::choose_source(arguments);
   if (!chosen) return chosen.error();
+  if (const auto caches = chosen->chain.left_out(); caches.any() && arguments.selection.databases().all())
+    arguments.warn("this backup has left out " + backup::caches_text(caches));
   if (const auto& header = chosen->chain.newest().envelope().header; header.from_feed && !header.is_exact)
     arguments.warn(
         "this backup is from the change feed, so changed keys lack their hidden values and conflict records, "

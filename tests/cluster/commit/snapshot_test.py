@@ -1,0 +1,139 @@
+#!/usr/bin/env python3
+"""Every backup is a snapshot of one moment in its region, with or without the change feed."""
+
+import json
+import os
+import random
+import subprocess
+from pathlib import Path
+
+from moved_data_test import JOBS, fill_queues, move, running, transfer
+
+from backups import write
+from cluster import Cluster, long_only, main, wait_until
+from continuous_backup_test import FollowerTest, now_ms
+from resp_client import Client
+from upgrade_test import RELEASE_0_7, build_release
+
+BALLAST = [("SET", f"ballast:{n}", n) for n in range(1500)]
+
+
+def count_up(client):
+    """Each write begins after the previous one was acknowledged, so the values never rise with the key."""
+    value = client.call("INCR", "step:0")
+    for n in range(1, 8):
+        client.call("SET", f"step:{n}", value)
+
+
+class SnapshotTest(FollowerTest):
+    def begin_bank(self, feed_hours):
+        self.begin(nodes=3, partitions=16, feed_hours=feed_hours)
+        write(self.cluster, BALLAST)
+        fill_queues(self.enterContext(Client(self.cluster.port("eu-1"))))
+
+    def assert_whole(self, keys):
+        jobs = [job["value"] for (_, name), key in keys.items() if name.startswith("queue") for job in key["items"]]
+        balances = [int(key["value"]) for (_, name), key in keys.items() if name.startswith("account")]
+        self.assertEqual(sorted(jobs), sorted(f"job-{job}" for job in range(JOBS)))
+        self.assertTrue(any(balances))
+        self.assertEqual(sum(balances), 0)
+        self.assertEqual(sum(name.startswith("ballast") for _, name in keys), len(BALLAST))
+
+
+class Snapshots(SnapshotTest):
+    def check_every_backup(self, feed_hours):
+        self.begin_bank(feed_hours)
+        with running(self.cluster, move, transfer) as await_steps:
+            backups = []
+            for words in (["--full"], [], [], ["--full", "--rate", 2000], []):
+                await_steps(30)
+                backups.append(self.back_up(*words))
+        self.assertEqual([backup["full"] for backup in backups], [True, False, False, True, False])
+        for backup in backups:
+            self.assertNotIn("torn", backup)
+            self.assert_whole(self.export("--from", backup["file"]))
+        self.cluster.run("backup", "verify", str(self.folder))
+
+    def test_every_backup_without_the_feed_has_the_right_total(self):
+        self.check_every_backup(feed_hours=0)
+        self.assertIn("the change feed is off", self.refusal(self.cluster, "changes"))
+
+    def test_every_backup_with_the_feed_has_the_right_total(self):
+        self.check_every_backup(feed_hours=1)
+
+    def test_fifty_random_times_have_the_right_total(self):
+        self.begin_bank(feed_hours=1)
+        with running(self.cluster, move, transfer) as await_steps:
+            await_steps(30)
+            self.follow("--every", "3s")
+            wait_until("ten seconds can be restored", lambda: sum(b - a for a, b in self.intervals()) > 10_000)
+            self.restorable_after(now_ms())
+        intervals = self.intervals()
+        for first, last in random.choices(intervals, [1 + b - a for a, b in intervals], k=50):
+            self.assert_whole(self.export_at(random.randint(first, last)))
+
+    def test_no_backup_has_a_write_without_the_writes_before_it(self):
+        self.begin(nodes=3, partitions=16, feed_hours=0)
+        with Client(self.cluster.port("eu-1")) as client:
+            count_up(client)
+        with running(self.cluster, count_up, *[lambda client: client.call("PING")] * 2):
+            for _ in range(8):
+                keys = self.export("--from", self.back_up("--full")["file"])
+                values = [int(keys[0, f"step:{n}"]["value"]) for n in range(8)]
+                self.assertEqual(values, sorted(values, reverse=True))
+                self.assertLessEqual(values[0] - values[-1], 1)
+
+    def test_a_failover_during_a_backup_without_the_feed_leaves_a_snapshot(self):
+        self.begin_bank(feed_hours=0)
+        with running(self.cluster, move, transfer) as await_steps:
+            await_steps(30)
+            backup = self.start(self.cluster, "backup", "--to", self.folder, "--nice", 0, "--rate", 300)
+            self.wait_for_progress(backup, "backing up")
+            await_steps(30)
+            self.cluster.kill("eu-3")
+            self.assertNotIn("snapshot", self.finish(backup))
+        self.assert_whole(self.export("--from", self.folder))
+        self.assertNotIn("too_late_ms", self.cluster.status("eu-1")["feed"])
+
+    def test_without_temporary_files_the_backup_is_taken_and_says_that_it_is_no_snapshot(self):
+        self.begin(feed_hours=0)
+        write(self.cluster, BALLAST)
+        saved, warned = self.atoll(self.cluster, "backup", "--to", "-", env={**os.environ, "TMPDIR": "/nonexistent"})
+        self.assertRegex(warned, "cannot take a snapshot: .*TMPDIR")
+        file = Path(self.cluster.root, "torn.zst")
+        file.write_bytes(saved)
+        self.assertIn("is no snapshot", self.atoll(self.cluster, "restore", file, "--dry-run")[1])
+        self.assertEqual(len(self.export("--from", file)), len(BALLAST))
+
+    @long_only
+    def test_a_slow_backup_keeps_the_change_index_and_the_nodes_drop_it_afterwards(self):
+        self.begin(feed_hours=0)
+        write(self.cluster, BALLAST)
+        backup = self.start(self.cluster, "backup", "--to", self.folder, "--rate", 20)
+        self.wait_for_progress(backup, "backing up")
+        write(self.cluster, [("SET", f"late:{n}", n) for n in range(20)])
+        self.finish(backup)
+        self.assertEqual(len(self.export("--from", self.folder)), len(BALLAST) + 20)
+        write(self.cluster, BALLAST)
+        feed = self.cluster.status("eu-1")["feed"]
+        self.assertEqual((feed["resets"], feed["bytes"] > 0), (0, True))
+        wait_until("the index is gone", lambda: self.cluster.status("eu-1")["feed"]["bytes"] == 0)
+
+
+class Release(FollowerTest):
+    def test_nodes_and_folders_of_the_last_release_keep_working(self):
+        old = os.environ.get("ATOLL_RELEASE_0_7") or build_release(RELEASE_0_7)
+        self.cluster = self.enterContext(Cluster(regions="eu", nodes=1, program=old))
+        self.folder = Path(self.cluster.root, "backups")
+        write(self.cluster, BALLAST)
+        self.cluster.atoll("backup", "--to", str(self.folder))
+        write(self.cluster, [("SET", "new", 1)])
+        printed, warned = self.atoll(self.cluster, "backup", "--to", self.folder, "--json")
+        self.assertIn("need the change feed", warned)
+        self.assertEqual([json.loads(printed)[name] for name in ("full", "changed", "torn")], [False, 1, True])
+        exported = subprocess.check_output([old, "export", "--from", self.folder])
+        self.assertEqual(len(exported.splitlines()), len(BALLAST) + 1)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,116 @@
+#include "tools/atoll/transfer/backup/retention.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "tools/atoll/base/prompt.h"
+#include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/files/page_file.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+// A smaller loss of history is never worth a question.
+constexpr uint64_t kDoubtfulLossMsMin = 3'600'000;
+// A short retention removes a whole chain whenever a new chain begins. That is doubtful only if the chain is
+// this long, and this many times as long as the retention.
+constexpr uint64_t kLongChainMs = 2 * 86'400'000, kLongChainFactor = 50;
+
+// A chain or a page file, which --keep removes as a whole when its end is too old.
+struct Stretch {
+  uint64_t began_ms = 0, ended_ms = 0;
+};
+
+uint64_t named_ms(const std::string& path) { return parse_time(time_in_name(path)).value_or(0); }
+
+uint64_t ms_before(uint64_t time_ms, uint64_t span) { return time_ms - std::min(time_ms, span); }
+
+std::vector<Stretch> chains_in(const Folder& folder) {
+  std::vector<Stretch> chains;
+  for (const Folder::Entry& entry : folder.entries()) {
+    if (chains.empty() || entry.name.contains("-full.")) chains.push_back({named_ms(entry.name)});
+    chains.back().ended_ms = entry.envelope ? entry.envelope->summary.ended_ms : named_ms(entry.name);
+  }
+  return chains;
+}
+
+std::vector<Stretch> page_files_of(const Folder& folder) {
+  std::vector<Stretch> files;
+  const auto paths = page_files_in(folder.path());
+  for (size_t i = 0; paths && i < paths->size(); ++i) {
+    if (i > 0) files.back().ended_ms = named_ms((*paths)[i]);
+    files.push_back({named_ms((*paths)[i]), UINT64_MAX});
+  }
+  return files;
+}
+
+bool is_most_of_history(uint64_t oldest_ms, uint64_t kept_from_ms, uint64_t now_ms) {
+  const uint64_t lost_ms = ms_before(kept_from_ms, oldest_ms);
+  return lost_ms >= kDoubtfulLossMsMin && lost_ms > ms_before(now_ms, kept_from_ms);
+}
+
+std::string loss_text(const Arguments& arguments, uint64_t oldest_ms, uint64_t kept_from_ms,
+                      uint64_t now_ms) {
+  return "--keep means " + span_in_words(arguments.keep_ms) +
+         " here, which would remove most of the history in " + arguments.path + ": the " +
+         span_in_words(kept_from_ms - oldest_ms) + " from " + time_of(oldest_ms) + " on, of " +
+         span_in_words(ms_before(now_ms, oldest_ms));
+}
+
+// Describes the loss if it is doubtful. The last stretch always stays. The previous backup, at `previous_ms`,
+// would have removed the oldest stretch if it had had the same retention.
+std::string doubt_about(const Arguments& arguments, const std::vector<Stretch>& all, uint64_t previous_ms,
+                        uint64_t now_ms) {
+  size_t kept = 0;
+  while (kept + 1 < all.size() && all[kept].ended_ms < ms_before(now_ms, arguments.keep_ms)) ++kept;
+  if (kept == 0 || !is_most_of_history(all.front().began_ms, all[kept].began_ms, now_ms)) return {};
+  // The times that a follower keeps rest on the backup and the page file before them.
+  const uint64_t needed_ms = arguments.keep_ms + (arguments.follow ? 2 * arguments.every_ms : 0);
+  const bool is_new =
+      all[1].began_ms <= previous_ms && all.front().ended_ms < ms_before(previous_ms, needed_ms);
+  const uint64_t lost_ms = all[kept].began_ms - all.front().began_ms;
+  const bool is_far_shorter = lost_ms >= kLongChainMs && lost_ms / kLongChainFactor > needed_ms;
+  return is_new || is_far_shorter ? loss_text(arguments, all.front().began_ms, all[kept].began_ms, now_ms)
+                                  : "";
+}
+
+// A command in the background would be stopped if it read its terminal.
+bool may_ask(const Arguments& arguments) {
+  return arguments.every_ms == 0 && !arguments.json && ::tcgetpgrp(STDIN_FILENO) == ::getpgrp();
+}
+
+}  // namespace
+
+bool may_apply_retention(const Arguments& arguments, const Folder& earlier, uint64_t now_ms) {
+  if (arguments.yes) return true;
+  const auto folder = Folder::read(earlier.path());
+  if (!folder) {
+    arguments.warn("removed no old backups, because " + folder.error().message);
+    return false;
+  }
+  if (earlier.entries().empty()) return true;
+  const uint64_t previous_ms = named_ms(earlier.entries().back().name);
+  std::string doubt = doubt_about(arguments, chains_in(*folder), previous_ms, now_ms);
+  if (doubt.empty()) doubt = doubt_about(arguments, page_files_of(*folder), previous_ms, now_ms);
+  if (doubt.empty()) return true;
+  if (may_ask(arguments)) {
+    std::cerr << doubt << ".\n";
+    if (ask_to_go_on(false)) return true;
+    doubt = "the removal was not confirmed";
+  }
+  arguments.warn(doubt + "; nothing was removed. Pass --yes to confirm, or a longer time such as --keep 6mo");
+  return false;
+}
+
+Status confirm_retention(const Arguments& arguments, const Folder& folder) {
+  if (arguments.yes || arguments.keep_ms == 0 || folder.entries().empty()) return ok();
+  const uint64_t now_ms = wall_now_ms(), oldest_ms = named_ms(folder.entries().front().name);
+  const uint64_t kept_from_ms = ms_before(now_ms, arguments.keep_ms);
+  if (!is_most_of_history(oldest_ms, kept_from_ms, now_ms)) return ok();
+  std::cerr << loss_text(arguments, oldest_ms, kept_from_ms, now_ms) << ".\n";
+  const Status confirmed = ask_to_go_on(arguments.json);
+  return confirmed ? ok() : Error{Errc::refused, "nothing was changed: " + confirmed.error().message};
+}
+
+}  // namespace atolldb::tools::backup
