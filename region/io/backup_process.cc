@@ -16,12 +16,14 @@
 
 #include "crdt/base/printable.h"
 #include "region/io/log/log_line.h"
+#include "region/io/os/clock.h"
 #include "region/io/os/descriptor.h"
 
 namespace atolldb::region {
 namespace {
 
 constexpr size_t kUnloggedLinesMax = 64, kChildLineBytesMax = 500;
+constexpr Duration kChildEndsWithin = Duration::seconds(3);
 constexpr std::string_view kChildPrefix = "atoll backup: ";
 
 std::vector<std::string> arguments_for(const backups::Setting& setting) {
@@ -96,6 +98,7 @@ void BackupProcess::start(const backups::Setting& setting) {
   arguments.append_range(used_options_);
   log_.write(LogLevel::info, "starts the backup's writer" + log_field("location", setting.location));
   is_stopped_ = false;
+  kill_at_.reset();
   try {
     thread_ = std::jthread(
         [this, arguments = std::move(arguments), environment = environment_for(setting, temporary_folder_)] {
@@ -109,15 +112,22 @@ void BackupProcess::start(const backups::Setting& setting) {
   }
 }
 
-// A backup's folder stays valid whenever its writer dies, so the child needs no time to end.
-void BackupProcess::stop_child() {
+// A backup's folder stays valid whenever its writer dies. The child gets a moment only to remove its lock.
+void BackupProcess::stop() {
+  if (kill_at_) return;
+  kill_at_ = monotonic_time() + kChildEndsWithin;
+  signal_child(SIGTERM);
+}
+
+void BackupProcess::signal_child(int signal) {
   const std::lock_guard guard(mutex_);
   is_stopped_ = true;
-  if (child_ != 0) ::kill(child_, SIGKILL);
+  if (child_ != 0) ::kill(child_, signal);
 }
 
 std::optional<std::string> BackupProcess::take_end() {
-  if (node_options_() != used_options_) stop_child();
+  if (node_options_() != used_options_) stop();
+  if (kill_at_ && monotonic_time() >= *kill_at_) signal_child(SIGKILL);
   std::unique_lock lock(mutex_);
   const std::vector<std::string> lines = std::exchange(unlogged_, {});
   std::optional<std::string> end = std::exchange(end_, std::nullopt);

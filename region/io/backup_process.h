@@ -4,12 +4,14 @@
 
 #include <sys/types.h>
 
+#include <csignal>
 #include <functional>
 #include <mutex>
 #include <thread>
 #include <vector>
 
 #include "crdt/base/log.h"
+#include "crdt/base/time.h"
 #include "region/services/backups/backup_host.h"
 
 namespace atolldb::region {
@@ -20,14 +22,14 @@ class BackupProcess final : public backups::Writer {
   BackupProcess(EventLog& log, std::string temporary_folder,
                 std::function<std::vector<std::string>()> node_options)
       : log_(log), temporary_folder_(std::move(temporary_folder)), node_options_(std::move(node_options)) {}
-  ~BackupProcess() override { stop_child(); }
+  ~BackupProcess() override { signal_child(SIGKILL); }
 
   void start(const backups::Setting& setting) override;
-  void stop() override { stop_child(); }
+  void stop() override;
   std::optional<std::string> take_end() override;
 
  private:
-  void stop_child();
+  void signal_child(int signal);
   std::string run(std::vector<std::string> arguments, std::vector<std::string> environment);
   std::string relay_output(int pipe);
 
@@ -35,6 +37,7 @@ class BackupProcess final : public backups::Writer {
   const std::string temporary_folder_;  // The child uses this folder unless TMPDIR is set.
   const std::function<std::vector<std::string>()> node_options_;
   std::vector<std::string> used_options_;
+  std::optional<Instant> kill_at_;
 
   std::mutex mutex_;  // The mutex guards the next four members.
   pid_t child_ = 0;   // The child has not been reaped while this is set.

@@ -16,8 +16,6 @@
 #include "wan/io/curve_keys.h"
 
 namespace atolldb::region {
-namespace {}  // namespace
-
 Refusal find_settings(const DaemonOptions& options, Daemon& daemon) {
   if (options.settings_file.empty()) return std::nullopt;
   auto settings = read_settings(options.settings_file);

@@ -10,6 +10,40 @@ namespace {
 
 constexpr Duration kBackupLookEvery = Duration::millis(250);
 
+// Scheduled backups may write to a new folder each time, so only the latest of them counts.
+std::vector<backups::Report> current_reports(const backups::State& known) {
+  const backups::Setting& setting = known.setting;
+  std::vector<backups::Report> reports;
+  if (setting.is_on()) {
+    const backups::Report* found = known.find(setting.location);
+    const backups::Report latest = found != nullptr ? *found : backups::Report();
+    reports.push_back(latest.setting == setting.version
+                          ? latest
+                          : backups::Report{.location = setting.location,
+                                            .time_ms = setting.version,
+                                            .setting = setting.version,
+                                            .is_continuous = true,
+                                            .is_encrypted = !setting.recipients.empty(),
+                                            .first_ms = latest.first_ms,
+                                            .restorable_ms = latest.restorable_ms,
+                                            .overdue_after_ms = backups::kBehindAfterMs});
+  }
+  bool has_scheduled = false;
+  for (const backups::Report& report : known.reports)
+    if (report.setting == 0 && report.location != setting.location &&
+        (report.is_continuous || !std::exchange(has_scheduled, true)))
+      reports.push_back(report);
+  return reports;
+}
+
+// These words are part of the status, so programs depend on them.
+const char* state_of(const backups::Report& report, uint64_t now_ms) {
+  if (report.is_continuous && now_ms > report.time_ms + backups::kSilentAfterMs) return "silent";
+  if (report.restorable_ms != 0 && now_ms > report.restorable_ms + report.overdue_after_ms) return "behind";
+  const bool has_lasted = !report.is_continuous || now_ms > report.failing_since_ms + backups::kSilentAfterMs;
+  return !report.error.empty() && has_lasted ? "failing" : "ok";
+}
+
 }  // namespace
 
 BackupPort::BackupPort(const region::NodeState& state, services::PeerPort& peers, const backups::Host& host)
@@ -45,9 +79,11 @@ void BackupPort::handle_tick() {
   next_look_ = now + kBackupLookEvery;
   replica_.handle_tick(now);
   if (!standby_) return;
-  const bool is_fit = !state_.host.health.is_out() && !state_.host.stopping && !state_.leaving &&
-                      !state_.unneeded && state_.region_serves();
-  standby_->handle_tick({now, state_.agreed_time_ms(), is_fit, is_cut_off()});
+  standby_->handle_tick({.now = now,
+                         .time_ms = state_.agreed_time_ms(),
+                         .is_fit = !state_.host.health.is_out() && state_.region_serves(),
+                         .is_stopping = state_.host.stopping || state_.leaving || state_.unneeded,
+                         .is_cut_off = is_cut_off()});
 }
 
 bool BackupPort::is_cut_off() const {
@@ -67,34 +103,16 @@ uint64_t BackupPort::restorable_ms() const {
 
 nlohmann::ordered_json BackupPort::status() const {
   using Json = nlohmann::ordered_json;
-  const backups::State& known = replica_.state();
   const uint64_t now_ms = state_.agreed_time_ms();
   const auto age_of = [now_ms](uint64_t time_ms) { return now_ms - std::min(now_ms, time_ms); };
-  std::vector<backups::Report> reports = known.reports;
-  const backups::Setting& setting = known.setting;
-  std::erase_if(reports, [&](const backups::Report& report) {
-    return report.setting != (report.location == setting.location ? setting.version : 0);
-  });
-  if (setting.is_on() && !std::ranges::contains(reports, setting.location, &backups::Report::location))
-    reports.push_back({.location = setting.location,
-                       .time_ms = std::max(setting.version, known.forgotten),
-                       .setting = setting.version,
-                       .is_continuous = true,
-                       .is_encrypted = !setting.recipients.empty(),
-                       .overdue_after_ms = backups::kBehindAfterMs});
   Json folders = Json::array();
-  for (const backups::Report& report : reports) {
-    const bool is_silent = report.is_continuous && age_of(report.time_ms) > backups::kSilentAfterMs;
-    const bool is_behind = report.restorable_ms == 0 ? !report.error.empty()
-                                                     : age_of(report.restorable_ms) > report.overdue_after_ms;
+  for (const backups::Report& report : current_reports(replica_.state())) {
     folders.push_back(
         {{"location", report.location},
          {"by_cluster", report.setting != 0},
          {"writer", report.writer == NodeNumber{} ? Json() : Json(state_.name_of(report.writer))},
          {"encrypted", report.is_encrypted},
-         {"state", is_silent   ? "silent"
-                   : is_behind ? "behind"
-                               : "ok"},
+         {"state", state_of(report, now_ms)},
          {"first_restorable_ms", report.first_ms == 0 ? Json() : Json(report.first_ms)},
          {"restorable_age_ms", report.restorable_ms == 0 ? Json() : Json(age_of(report.restorable_ms))},
          {"report_age_ms", age_of(report.time_ms)},

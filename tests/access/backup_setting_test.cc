@@ -37,6 +37,19 @@ TEST_CASE("backup setting: a full disk, a backup cannot start but can stop", "[a
   CHECK(replica.stored_version() == 101);
 }
 
+TEST_CASE("backup setting: a change without a key, the stored key and other reports stay", "[access]") {
+  services::FakePeers peers;
+  Replica replica(peers, NodeNumber{1}, {});
+  replica.report({.location = "/own"}, 50);
+  REQUIRE(replica.set({.location = "s3://a", .variables = {{"AWS_ACCESS_KEY_ID", "key"}}}, 100));
+  REQUIRE(replica.set({.location = "s3://b"}, 200));
+  CHECK(replica.state().setting.variables.size() == 1);
+  REQUIRE(
+      replica.set({.location = "s3://b", .variables = {{"AWS_ENDPOINT_URL_S3", "http://127.0.0.2"}}}, 300));
+  CHECK(replica.state().setting.variables.size() == 1);
+  CHECK(replica.state().find("/own") != nullptr);
+}
+
 TEST_CASE("backup setting: many reports with a wrong clock, the latest ages are kept", "[access]") {
   services::FakePeers peers;
   Replica replica(peers, NodeNumber{1}, {});

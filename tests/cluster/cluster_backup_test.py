@@ -77,8 +77,10 @@ class ClusterBackup(unittest.TestCase):
                    if path.is_file() and path.stat().st_size < 1 << 26 and SECRET.encode() in path.read_bytes()]
         self.assertEqual([(path.name, path.stat().st_mode & 0o777) for path in holders], [("backups", 0o600)] * 3)
 
+        self.backup("start", self.location, "--keep", "30d")
         self.backup("stop")
         wait_until("the writer has ended", lambda: not self.writers())
+        self.assertEqual([name for name in store.names(self.location) if name.startswith(".lock")], [])
         self.assertEqual(self.folders(), [])
         self.assertFalse(any(SECRET.encode() in path.read_bytes() for path in holders))
 
@@ -90,6 +92,7 @@ class ClusterBackup(unittest.TestCase):
                                           (self.cluster.root, {}, "expected s3://")):
             done = self.backup("start", location, check=False, **variables)
             self.assertEqual((done.returncode, text in done.stderr), (1, True), done.stderr)
+        self.assertIn("before `start`", self.backup("--keep", "14d", "start", self.location, check=False).stderr)
         self.assertEqual(self.folders(), [])
         self.assertNotIn("feed_hours", Path(self.cluster.topology).read_text())
 
@@ -143,7 +146,7 @@ class ClusterBackup(unittest.TestCase):
         try:
             self.write("eu-1", "during")
             wait_minutes("the status names the cause",
-                         lambda: "is behind" in (text := self.cluster.atoll("status")) and "last error" in text, 3)
+                         lambda: "The last error" in self.cluster.atoll("status"), 3)
             wait_until("all nodes alert", lambda: all(
                 self.cluster.metrics(node)["atoll_backups_behind"] == 1 for node in self.cluster.names()))
         finally:

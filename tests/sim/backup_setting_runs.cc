@@ -58,6 +58,7 @@ class BackupStage : public Stage {
   }
 
   std::string store_error;
+  uint32_t faulty_machine = kNoWriter;  // Its writers fail after their first report.
 
  private:
   struct Lock {
@@ -72,6 +73,10 @@ class BackupStage : public Stage {
       lock = {};
       return writer.exit(store_error);
     }
+    if (writer.has_lock && machine == faulty_machine) {
+      lock = {};
+      return writer.exit("no space");
+    }
     if (!writer.has_lock && lock.holder != machine && world.now() < lock.until)
       return writer_of(writer.setting->location) != kNoWriter ? writer.exit({}) : void();
     lock = {machine, world.now() + Duration::seconds(30)};
@@ -81,7 +86,7 @@ class BackupStage : public Stage {
                                  .setting = writer.setting->version,
                                  .writer = world.node(machine),
                                  .is_continuous = true,
-                                 .restorable_ms = 1'000,
+                                 .restorable_ms = machine == faulty_machine ? 0U : 1'000U,
                                  .overdue_after_ms = backups::kBehindAfterMs};
     world.request(machine, request_for(report), [](const region::Response* /*response*/) {});
   }
@@ -132,8 +137,8 @@ void writer_is_cut_off(uint64_t seed) {
   s.world.kill(0, false);
   s.world.kill(1, false);
   s.await_writer("s3://b", 120, "in the last region");
-  s.pass(120);
-  expect(s.writer_of("s3://b") == 2, "the last region does not keep writing");
+  s.pass(130);
+  s.await_writer("s3://b", 100, "after the last region has given up the lock");
 }
 
 void store_fails(uint64_t seed) {
@@ -147,6 +152,29 @@ void store_fails(uint64_t seed) {
   s.await_writer("s3://a", 20, "after the return of the store");
   s.pass(2);
   s.expect_everywhere("ok");
+}
+
+void machine_of_writer_is_faulty(uint64_t seed) {
+  BackupStage s(seed, 1, 3);
+  s.faulty_machine = 0;
+  s.set(0, "s3://a");
+  s.pass(40);
+  s.expect_everywhere("ok");
+}
+
+// The region that is cut off finds the lock free while the other regions are down.
+void cut_off_standby_takes_lock(uint64_t seed) {
+  BackupStage s(seed, 3, 1);
+  s.set(0, "s3://a");
+  s.pass(10);
+  s.isolate_region(2, true);
+  s.world.kill(0, false);
+  s.world.kill(1, false);
+  s.await_writer("s3://a", 120, "in the last region");
+  s.world.start(0);
+  s.world.start(1);
+  s.pass(230);
+  expect(s.writer_of("s3://a") < 2, "a region that is cut off keeps the lock");
 }
 
 // Each round changes the setting while links fail in one direction, and a node loses its power or its disk.
@@ -175,7 +203,8 @@ void setting_changes_during_faults(uint64_t seed) {
 
 std::optional<std::string> run_backup_setting(std::string_view name, uint64_t seed) {
   constexpr std::array<void (*)(uint64_t), kBackupSettingRuns.size()> kRuns{
-      writer_and_its_region_die, writer_is_cut_off, store_fails, setting_changes_during_faults};
+      writer_and_its_region_die,     writer_is_cut_off,           store_fails,
+      setting_changes_during_faults, machine_of_writer_is_faulty, cut_off_standby_takes_lock};
   for (size_t i = 0; i < kRuns.size(); ++i)
     if (name == kBackupSettingRuns[i]) return what_fails([&] { kRuns[i](seed); });
   return "there is no run named " + std::string(name);

@@ -9,8 +9,9 @@
 
 namespace atolldb::sim {
 
-inline constexpr std::array kBackupSettingRuns{"backup setting: failover", "backup setting: cut region",
-                                               "backup setting: failing store", "backup setting: faults"};
+inline constexpr std::array kBackupSettingRuns{
+    "backup setting: failover", "backup setting: cut region",    "backup setting: failing store",
+    "backup setting: faults",   "backup setting: faulty writer", "backup setting: cut standby"};
 // Returns what went wrong, or nothing.
 std::optional<std::string> run_backup_setting(std::string_view name, uint64_t seed);
 

@@ -19,6 +19,20 @@ struct BackupsMessage {
   void fields(auto& io) { io(state); }
 };
 
+// An operator with temporary credentials can thus change the options without breaking a working backup.
+void keep_stored_key(const Setting& before, Setting& next) {
+  const auto value_in = [](const Setting& setting, std::string_view name) {
+    const auto at = std::ranges::find(setting.variables, name, &Variable::name);
+    return at == setting.variables.end() ? std::string() : at->value;
+  };
+  if (!next.is_on() || !value_in(next, "AWS_ACCESS_KEY_ID").empty() ||
+      value_in(next, "AWS_ENDPOINT_URL_S3") != value_in(before, "AWS_ENDPOINT_URL_S3"))
+    return;
+  for (const char* name : {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"})
+    if (std::string value = value_in(before, name); !value.empty())
+      next.variables.push_back({name, std::move(value)});
+}
+
 bool listens(const services::PeerPort::Peer& peer) { return peer.up && peer.keeps_backups; }
 
 }  // namespace
@@ -31,7 +45,8 @@ Replica::Replica(services::PeerPort& port, NodeNumber self, Host host)
 Status Replica::set(Setting setting, uint64_t time_ms) {
   setting.version = std::max(state_.setting.version + 1, time_ms);
   setting.taken_by = self_;
-  const State next{std::move(setting), state_.next_number(time_ms), {}};
+  keep_stored_key(state_.setting, setting);
+  const State next{std::move(setting), state_.forgotten, state_.reports};
   if (const Status kept = host_.keep(next); kept)
     stored_ = next;
   else if (next.setting.is_on())
@@ -48,7 +63,9 @@ void Replica::report(Report report, uint64_t time_ms) {
   // An operator's own backup into the cluster's folder must not hide the state of the cluster's writer.
   if (report.setting == 0 && report.location == state_.setting.location) return;
   // A writer that has started again has not overcome its predecessor's error until it has saved something.
-  if (earlier != nullptr && report.restorable_ms == 0 && report.error.empty()) report.error = earlier->error;
+  const bool has_failed = earlier != nullptr && earlier->setting == report.setting && !earlier->error.empty();
+  if (has_failed && report.restorable_ms == 0 && report.error.empty()) report.error = earlier->error;
+  report.failing_since_ms = has_failed ? earlier->failing_since_ms : time_ms;
   for (const auto member : {&Report::first_ms, &Report::restorable_ms}) {
     const uint64_t age_ms = report.time_ms - std::min(report.time_ms, report.*member);
     if (report.*member != 0)

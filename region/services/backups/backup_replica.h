@@ -23,8 +23,8 @@ class Replica {
   // Returns the version of the setting that this node's disk has.
   uint64_t stored_version() const { return stored_.setting.version; }
 
-  // These functions get the cluster's present time. A new setting also drops all reports. It takes effect
-  // only if this node can store it, but the end of the backups always takes effect.
+  // These functions get the cluster's present time. A new setting takes effect only if this node can store
+  // it, but the end of the backups always takes effect.
   Status set(Setting setting, uint64_t time_ms);
   void report(Report report, uint64_t time_ms);
   void forget_reports(uint64_t time_ms);

@@ -53,7 +53,8 @@ void State::merge(const State& other) {
     else if (rank_of(report) > rank_of(*own))
       *own = report;
   }
-  std::erase_if(reports, [this](const Report& report) { return report.number <= forgotten; });
+  std::erase_if(reports,
+                [this](const Report& report) { return report.setting == 0 && report.number <= forgotten; });
   std::ranges::sort(reports, std::greater(),
                     [](const Report& one) { return std::tie(one.number, one.location); });
   if (reports.size() > kReportsMax) reports.resize(kReportsMax);

@@ -50,13 +50,14 @@ struct Report {
   uint64_t first_ms = 0, restorable_ms = 0;  // These are the earliest and the latest restorable time.
   uint64_t overdue_after_ms = 0;
   std::string error = {};
+  uint64_t failing_since_ms = 0;  // All reports since this time have had an error.
   void fields(auto& io) {
     io(location, number, time_ms, setting, writer, is_continuous, is_encrypted, first_ms, restorable_ms,
-       overdue_after_ms, error);
+       overdue_after_ms, error, failing_since_ms);
   }
 };
 
-// A continuous backup reports at this interval. It counts as dead or as behind after the next two durations.
+// A continuous backup reports at this interval. A longer silence or error, or a longer lag, is a finding.
 inline constexpr uint64_t kReportEveryMs = 5'000, kSilentAfterMs = 30'000, kBehindAfterMs = 120'000;
 
 // A state-based CRDT of last-writer-wins registers.
@@ -64,8 +65,8 @@ struct State {
   static constexpr size_t kReportsMax = 16;
 
   Setting setting;
-  uint64_t forgotten = 0;  // The reports up to this number are dropped.
-  std::vector<Report> reports;
+  uint64_t forgotten = 0;       // The reports of operators' backups up to this number are dropped.
+  std::vector<Report> reports;  // The latest report comes first.
 
   bool empty() const { return setting.version == 0 && forgotten == 0 && reports.empty(); }
   const Report* find(std::string_view location) const;

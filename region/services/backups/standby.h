@@ -18,7 +18,8 @@ class Standby {
   struct Situation {
     Instant now;
     uint64_t time_ms = 0;
-    bool is_fit = true;       // The node and its region serve requests, and the node is not about to stop.
+    bool is_fit = true;  // The node and its region serve requests.
+    bool is_stopping = false;
     bool is_cut_off = false;  // The node hears only a minority of the regions.
   };
 
@@ -31,7 +32,9 @@ class Standby {
   void observe(Instant now);
   void watch_writer(const Situation& situation);
   bool has_to_stop(const Situation& situation);
-  size_t place_in_line() const;
+  void schedule_retry(Instant now, bool has_failed);
+  // Returns how long this node leaves the lock to the nodes before it in line.
+  Duration wait_for_turn() const;
 
   const services::PeerPort& port_;
   const NodeNumber self_;
@@ -45,9 +48,14 @@ class Standby {
   NodeNumber latest_writer_{};       // This node has last written to `location_`, or has taken the setting.
   Instant first_turn_;               // The first node in line may start at this time.
   std::optional<uint64_t> running_;  // The writer runs with the setting of this version.
-  Instant started_, retry_at_{INT64_MIN}, fit_at_, connected_at_;
+  Instant started_, retry_at_{INT64_MIN}, fit_at_;
   Duration pause_;
-  bool has_yielded_ = false;
+  bool has_locked_ = false;        // The running writer has reported, so it has had the lock.
+  uint32_t failures_in_lock_ = 0;  // So many writers in a row have had the lock, and have failed.
+  // While the node is cut off, it has last given up the lock or heard a majority at `yielded_at_`.
+  Instant yielded_at_;
+  Duration yields_after_;
+  bool is_yielding_ = false;
 };
 
 }  // namespace atolldb::backups

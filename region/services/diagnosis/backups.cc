@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
+#include <ranges>
 
 #include "region/services/diagnosis/checks.h"
 #include "topology/wording.h"
@@ -22,21 +23,24 @@ std::string describe_restorable(const Json& folder) {
 
 }  // namespace
 
-// A node that has missed a change of the setting, such as a node that is cut off, is ignored.
+// A node that has missed a change of the setting is ignored. If the other nodes disagree, as they do across a
+// cut, the state that most of them report counts.
 Json survey_backups(const Reports& nodes) {
   uint64_t setting = 0;
   for (const Json& node : nodes) setting = std::max(setting, setting_of(node));
-  const auto age_of = [](const Json& folder) { return folder.value("report_age_ms", UINT64_MAX); };
-  std::map<std::string, Json> latest;
+  std::map<std::string, std::vector<Json>> views;
   for (const Json& node : nodes) {
     if (setting_of(node) != setting) continue;
     for (const Json& folder : node.value("backups", Json::object()).value("folders", Json::array()))
-      if (Json& known = latest.try_emplace(folder.value("location", ""), folder).first->second;
-          age_of(folder) < age_of(known))
-        known = folder;
+      views[folder.value("location", "")].push_back(folder);
   }
+  const auto state_of = [](const Json& folder) { return folder.value("state", ""); };
   Json folders = Json::array();
-  for (auto& [location, folder] : latest) folders.push_back(std::move(folder));
+  for (const auto& of_folder : std::views::values(views))
+    folders.push_back(std::ranges::min(of_folder, {}, [&](const Json& view) {
+      return std::pair(-std::ranges::count(of_folder, state_of(view), state_of),
+                       view.value("report_age_ms", UINT64_MAX));
+    }));
   return folders;
 }
 
@@ -47,7 +51,7 @@ Lines find_late_backups(const Json& folders) {
     if (state == "ok") continue;
     const std::string silence = rounded_duration(folder.value("report_age_ms", int64_t{0}));
     lines.push_back("the backup to " + folder.value("location", "") +
-                    (state == "silent" ? " has not reported for " + silence : " is behind") + ": " +
+                    (state == "silent" ? " has not reported for " + silence : " is " + state) + ": " +
                     describe_restorable(folder));
     const Json writer = folder.value("writer", Json());
     if (!error.empty())

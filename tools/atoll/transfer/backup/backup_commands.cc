@@ -2,6 +2,9 @@
 
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
+
 #include "tools/atoll/transfer/backup/cluster_backup.h"
 #include "tools/atoll/transfer/cluster/backup_command.h"
 
@@ -78,6 +81,15 @@ void add_content_options(BackupCommand& command) {
   add_encrypt_to(command);
 }
 
+// The subcommand would not see these options, and could for example start a backup without encryption.
+void refuse_options_before(const CLI::App& parent, const std::string& subcommand) {
+  constexpr std::array kShared{"--context", "--topology", "--key", "--json"};
+  for (const CLI::Option* option : parent.get_options())
+    if (option->count() > 0 && !std::ranges::contains(kShared, option->get_name()))
+      throw CLI::ValidationError(option->get_name(),
+                                 "found this option before `" + subcommand + "`, expected it behind");
+}
+
 void register_cluster_backup(CLI::App& parent, Globals& globals) {
   BackupCommand start(parent, globals, "backup start",
                       "Let the cluster back itself up continuously, or change that backup",
@@ -92,7 +104,10 @@ void register_cluster_backup(CLI::App& parent, Globals& globals) {
                      backup::run_stop);
   BackupCommand forget(parent, globals, "backup forget",
                        "Remove the backups that no longer run from `atoll status`", backup::run_forget);
-  for (BackupCommand* command : {&start, &stop, &forget}) command->add_control_options();
+  for (BackupCommand* command : {&start, &stop, &forget}) {
+    command->add_control_options();
+    command->check_with([&parent, name = command->app.get_name()] { refuse_options_before(parent, name); });
+  }
 }
 
 void register_backup_encryption(BackupCommand& parent, Globals& globals) {

@@ -1,10 +1,7 @@
 #include "tools/atoll/transfer/backup/backup_reporter.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <array>
-#include <climits>
 #include <filesystem>
 
 #include "crdt/base/errc_name.h"
@@ -15,13 +12,11 @@
 namespace atolldb::tools::backup {
 namespace {
 
-// Folders with the same path on two machines are different backups.
+// The location has no host name, because that name changes with each start of a container.
 std::string location_of(const Arguments& arguments) {
   if (is_in_bucket(arguments.path)) return arguments.path;
-  std::array<char, HOST_NAME_MAX + 1> host{};
-  ::gethostname(host.data(), HOST_NAME_MAX);
   std::error_code ignored;
-  return std::filesystem::weakly_canonical(arguments.path, ignored).string() + " on " + host.data();
+  return std::filesystem::weakly_canonical(arguments.path, ignored).string();
 }
 
 bool is_watched(const Arguments& arguments) {

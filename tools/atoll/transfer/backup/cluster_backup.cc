@@ -61,7 +61,8 @@ Status await_copies(const Arguments& arguments, const Cluster& cluster, uint64_t
     if (lacking.empty()) return ok();
     if (monotonic_now() >= until) break;
   }
-  const std::string text = "these nodes have not confirmed the change, and get it later: " + joined(lacking);
+  const std::string text =
+      "these nodes keep the earlier setting until they hear the other nodes: " + joined(lacking);
   if (nodes.size() - lacking.size() < std::min<size_t>(nodes.size(), 2))
     return {Errc::unavailable, text + "; too few nodes have stored it, so run the command again"};
   arguments.warn(text);
@@ -113,6 +114,7 @@ Result<backups::Setting> setting_of(const Arguments& arguments) {
 
 // Returns the report that has the first restorable time.
 Result<Json> await_first_backup(const Cluster& cluster, const std::string& location, uint64_t version) {
+  const Instant began = monotonic_now();
   std::string writer;
   for (;; sleep_for(kStatusPolledEvery)) {
     const std::vector<Json> statuses = ask_statuses(cluster);
@@ -125,8 +127,12 @@ Result<Json> await_first_backup(const Cluster& cluster, const std::string& locat
       if (folder["location"] != location) continue;
       const std::string error = folder.value("error", "");
       const std::string node = folder["writer"].is_string() ? folder["writer"].get<std::string>() : "";
-      if (folder["restorable_age_ms"].is_number() && error.empty()) return folder;
-      if (!error.empty() || folder.value("report_age_ms", uint64_t{0}) > kWriterAwaitedMs)
+      const Json age_ms = folder["restorable_age_ms"];
+      if (age_ms.is_number() && age_ms < (monotonic_now() - began).as_millis() && !node.empty() &&
+          error.empty())
+        return folder;
+      if ((!error.empty() && folder["state"] != "ok") ||
+          folder.value("report_age_ms", uint64_t{0}) > kWriterAwaitedMs)
         return {
             Errc::unavailable,
             (error.empty() ? "no node writes the backup; another `atoll backup` may have locked the folder"
@@ -153,7 +159,8 @@ Status run_start(const Arguments& arguments) {
   if (ready) ready = turn_feed_on(*cluster);
   if (!ready) return ready;
   if (!std::ranges::contains(setting->variables, "AWS_ACCESS_KEY_ID", &backups::Variable::name))
-    std::cerr << "Your credentials are temporary, so each node uses its own, such as its machine's role.\n";
+    std::cerr << "Your credentials are temporary. The nodes keep the key that they have stored, or else use "
+                 "their own credentials, such as their machines' roles.\n";
   const auto version = send_change(*cluster, request_for(*setting));
   if (!version) return version.error();
   if (Status copied = await_copies(arguments, *cluster, *version); !copied) return copied;
@@ -183,8 +190,10 @@ Status run_forget(const Arguments& arguments) {
   const auto cluster = arguments.connect();
   if (!cluster) return cluster.error();
   if (const auto sent = send_change(*cluster, {.op = region::Op::forget_backups}); !sent) return sent.error();
-  std::cout << (arguments.json ? "{\"forgotten\":true}\n"
-                               : "The cluster watches only the backups that report from now on.\n");
+  std::cout
+      << (arguments.json
+              ? "{\"forgotten\":true}\n"
+              : "The cluster has forgotten the backups that it does not run, until they report again.\n");
   return ok();
 }
 

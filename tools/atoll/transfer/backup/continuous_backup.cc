@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <csignal>
 #include <cstdlib>
 #include <fstream>
@@ -34,6 +35,8 @@ constexpr Duration kAuditEvery = Duration::seconds(600), kFilesCheckedEvery = Du
 constexpr Duration kPartEvery = Duration::seconds(1), kPartsMergedEvery = Duration::seconds(300);
 constexpr uint64_t kFirstPauseMs = 1'000, kPauseMsMax = 60'000;
 constexpr int64_t kClockJumpMsMin = 1'000;
+
+std::atomic<bool> is_asked_to_stop = false;  // Only the writer of a node catches SIGTERM.
 
 Duration duration_of_ms(uint64_t ms) { return Duration::millis(static_cast<int64_t>(ms)); }
 
@@ -116,6 +119,7 @@ class Recording {
   Error run() {
     const feed::FeedSink sink = [this](region::FeedStep&& step) { return append(std::move(step)); };
     for (;;) {
+      if (is_asked_to_stop) return {Errc::busy, "the node has stopped its writer"};
       Status status = reader_.poll(sink, kFeedWait);
       if (status) status = reader_.check_progress();
       if (status) status = backup_.valid() ? collect_backup() : begin_backup_if_due();
@@ -325,6 +329,14 @@ class Recording {
     report_to_cluster();
   }
 
+  std::string trouble() {
+    const bool has_backup =
+        has_base_ || (!next_base_.empty() && monotonic_now() - base_ended_ > kLagWarningAfter);
+    if (has_backup && !keeps_up_) return cause_of_lag();
+    return metrics_.lacks_users ? "the users are not saved, because the cluster refuses to show them"
+                                : backup_error_;
+  }
+
   // An operator's backup is watched from its first success on, so a mistake in its options leaves no finding.
   void report_to_cluster() {
     if (arguments_.setting == 0 && !metrics_.last_success) return;
@@ -332,7 +344,7 @@ class Recording {
     send_standing(arguments_, cluster_,
                   {.first_ms = first_ms_,
                    .restorable_ms = has_saved ? metrics_.restorable_ms.value_or(0) : 0,
-                   .trouble = has_saved && !keeps_up_ ? cause_of_lag() : backup_error_});
+                   .trouble = trouble()});
   }
 
   const Arguments& arguments_;
@@ -407,11 +419,13 @@ Status run_continuous_backup(const Arguments& arguments) {
   if (is_of_node) become_child_of_node();
   auto folder = FolderWriter::lock(arguments.path);
   if (!folder) return is_of_node && folder.error().code == Errc::busy ? ok() : folder.error();
+  if (is_of_node) std::signal(SIGTERM, [](int /*signal*/) { is_asked_to_stop = true; });
   tidy_up_pages(arguments, *folder);
   BackupMetrics metrics{.restorable_ms = restorable_from_files(arguments.path)};
   for (uint64_t pause_ms = kFirstPauseMs;; pause_ms = std::min(2 * pause_ms, kPauseMsMax)) {
     const Instant began = monotonic_now();
     const Error error = record_feed(arguments, *folder, metrics);
+    if (is_asked_to_stop) return ok();
     if (is_of_node) {
       if (public_text_of(error) != error.message) arguments.warn(error.message);
       return {error.code, public_text_of(error)};
