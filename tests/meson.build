@@ -35,8 +35,10 @@ yield_args = ['-n', '19']
 # Tests that take minutes each, or need the npm registry, are in the suite long. It runs when it is named, or with
 # --setup long. The suite check holds the checks for contributors: tools/check runs them, and tools/test does not.
 # default_tier.txt chooses the tests that tools/test runs without options.
-add_test_setup('default', is_default: true, exclude_suites: ['long'])
-add_test_setup('long')
+# A command that finds no S3 credentials would otherwise ask the metadata service of the machine that runs the tests.
+test_environment = {'AWS_EC2_METADATA_DISABLED': 'true'}
+add_test_setup('default', is_default: true, exclude_suites: ['long'], env: test_environment)
+add_test_setup('long', env: test_environment)
 
 subdir('house')
 subdir('crdt')

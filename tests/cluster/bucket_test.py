@@ -35,7 +35,7 @@ class Buckets(EncryptedTest):
 
     def setUp(self) -> None:
         self.begin()
-        self.local, self.folder = self.folder, f"s3://backups/a b%c=\u00e4&/{self._testMethodName}"
+        self.local, self.folder = self.folder, f"s3://backups/a b+%c=\u00e4&/{self._testMethodName}"
         write(self.cluster, every_kind(20) + ordered_kinds(20) + STREAM)
 
     def failure(self, *words: object, **variables: str) -> str:
@@ -90,7 +90,6 @@ class Buckets(EncryptedTest):
         for words in (("backup", "--to"), ("restore",)):
             self.assertIn("bucket does not exist", self.failure(*words, "s3://missing/shop"))
         self.assertIn("found no backup", self.failure("restore", "s3://backups/missing"))
-        self.assertIn("found a +", self.cluster.run("backup", "list", "s3://backups/a+b", check=False).stderr)
         unread = self.inspect(lambda _, path, __: (403, "InvalidObjectState") if "/.newest" in path else None, "verify")
         self.assertIn("is archived", unread.stderr)
         self.assertEqual(store.names(self.folder), before)
@@ -160,10 +159,6 @@ class Buckets(EncryptedTest):
             os.link(first, first.with_name(f"{number:06}{first.name[6:]}"))
         store.rclone("copy", "--no-check-dest", "--s3-no-head", self.local, self.folder)
         self.assertEqual(self.cluster.run("backup", "list", self.folder, "--quick").stdout.count("complete"), 1010)
-        # libcurl 8.14 signs a query with a plus sign wrongly.
-        listed = self.inspect(lambda _, path, __: (403, "SignatureDoesNotMatch") if "%2B" in path else None,
-                              "list", "--quick")
-        self.assertEqual(listed.stdout.count("complete"), 1010, listed.stderr)
         wait_until("the backups are old", lambda: now_ms() > 1000 * first.stat().st_mtime + 1100)
         newest = self.back_up("--full", "--keep", "1s")
         self.assertEqual(store.names(self.folder), [".lock", ".newest-001011", Path(newest["file"]).name])

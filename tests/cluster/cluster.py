@@ -34,6 +34,8 @@ COMMAND_SECONDS_MAX = 300  # A topology change takes a minute on any machine.
 LONG_RUN = "ATOLL_CLUSTER_LONG" in os.environ or "--long" in sys.argv
 STALL_MS = 1000  # less than a node waits before it takes a silent peer for dead
 
+# No command or node may ask the metadata service of the machine that runs the tests.
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 # Meson ends a test that takes too long with SIGTERM; its cluster must not stay.
 signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(1))

@@ -429,6 +429,12 @@ test('cluster bucket', python, args: [files('bucket_test.py')], env: backup_envi
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 900)
 test('cluster bucket, all cases', python, args: [files('bucket_test.py'), '--long'], env: backup_environment,
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
+foreach name : ['bucket_rules', 'bucket_lease', 'bucket_credentials']
+  test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')], env: backup_environment,
+    depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+endforeach
+test('cluster bucket lease, all cases', python, args: [files('bucket_lease_test.py'), '--long'],
+  env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
 # The last of these builds the last release, as the upgrade test does.
 foreach name : ['backup', 'backup_faults', 'backup_upgrade']
   test('cluster ' + name.replace('_', ' ') + ', all cases', python,

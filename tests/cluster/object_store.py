@@ -27,12 +27,12 @@ def is_isolated() -> bool:
     return [link["ifname"] for link in links if link] == ["lo"]
 
 
-def isolate() -> None:
+def isolate(programs: tuple[str, ...] = (WEED, "rclone")) -> None:
     """Runs this program again in a network namespace, without the user's settings for stores and proxies."""
     unshare = ["unshare", "--map-root-user", "--net"]
     if "ATOLL_ISOLATED" not in os.environ:
-        if not all(map(shutil.which, (WEED, "rclone", "ip"))) or subprocess.run([*unshare, "true"]).returncode != 0:
-            print("skipped: this test needs SeaweedFS (see tools/servers --help), rclone, ip and a network namespace")
+        if not all(map(shutil.which, (*programs, "ip"))) or subprocess.run([*unshare, "true"]).returncode != 0:
+            print("skipped: this test needs a network namespace, ip", *programs, "(see tools/servers --help)")
             sys.exit(SKIPPED)
         kept = {name: value for name, value in os.environ.items()
                 if not name.startswith(("AWS_", "RCLONE_")) and not name.lower().endswith("_proxy")}
@@ -137,8 +137,7 @@ class RelayedRequest(http.server.BaseHTTPRequestHandler):
             reply = f"<Error><Code>{fault[1]}</Code><Message>{SECRET}</Message></Error>".encode()
         else:
             status, headers, reply = self.pass_on(body)
-        # Amazon's tokens have plus signs, and it sends spaces while it completes an upload.
-        reply = reply.replace(b"<NextContinuationToken>", b"<NextContinuationToken>+")
+        # Amazon sends spaces while it completes an upload.
         spaces = self.server.completion_seconds // 5 if self.command == "POST" and "uploadId" in self.path else 0
         self.send_response_only(status)
         for name, value in {**headers, "Content-Length": str(spaces + len(reply))}.items():

@@ -73,7 +73,7 @@ LIBRARIES = [
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
     (r"zstd", r"tools/atoll/transfer/files/(backup_file|backup_writer|page_file)\.cc|wan/io/zstd_stream\.cc"),
-    (r"curl/", r"tools/atoll/transfer/files/s3_request\.cc"),
+    (r"curl/", r"tools/atoll/transfer/files/http_exchange\.cc"),
     (r"lzf", r"region/rdb/input\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),

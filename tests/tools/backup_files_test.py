@@ -54,7 +54,8 @@ class Files(unittest.TestCase):
     def atoll(self, *words, status=0, feed=b""):
         done = subprocess.run([ATOLL, *words], cwd=self.dir, input=feed, capture_output=True, timeout=120,
                               env={"ATOLL_TOPOLOGY": "no-cluster.toml", "AWS_ENDPOINT_URL": "http://127.0.0.1:1",
-                                   "AWS_ACCESS_KEY_ID": "none", "AWS_SECRET_ACCESS_KEY": "none"})
+                                   "AWS_ACCESS_KEY_ID": "none", "AWS_SECRET_ACCESS_KEY": "none",
+                                   "AWS_EC2_METADATA_DISABLED": "true"})
         self.assertEqual(done.returncode, status, (words, done.stderr))
         return (done.stderr if status else done.stdout).decode()
 

@@ -29,9 +29,6 @@ Result<BucketPath> parse_bucket_path(const std::string& path) {
   for (const char* step : {"//", "/./", "/../"})
     if (rest.find(step) != std::string::npos) return refused(std::string(step) + " within an S3 location");
   if (has_control(rest)) return refused("a control character in an S3 location");
-  if (rest.find('+') != std::string::npos)
-    return refused("a + in an S3 location",
-                   " without it, because some versions of libcurl cannot list such a folder");
   rest.pop_back();
   return BucketPath{bucket, rest.substr(std::min(rest.size(), bucket.size() + 1))};
 }

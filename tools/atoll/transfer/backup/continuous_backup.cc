@@ -19,6 +19,7 @@
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/files/inventory.h"
 #include "tools/atoll/transfer/files/json_writer.h"
+#include "tools/atoll/transfer/files/s3_request.h"
 #include "tools/atoll/transfer/files/timeline.h"
 
 namespace atolldb::tools::backup {
@@ -40,12 +41,13 @@ void publish_metrics(const Arguments& arguments, const BackupMetrics& metrics) {
     arguments.warn(written.error().message);
 }
 
-Result<PageWriter> begin_page_file(const Arguments& arguments, const Cluster& cluster, std::string link) {
+Result<PageWriter> begin_page_file(const Arguments& arguments, const Cluster& cluster, std::string link,
+                                   uint64_t number = 0) {
   Header header = header_for(arguments, cluster);
   header.parent = std::move(link);
   header.from_feed = true;
   header.partitions = cluster.topology().placement.partitions;
-  return PageWriter::create(arguments.path, std::move(header), arguments.recipients, kPartEvery);
+  return PageWriter::create(arguments.path, std::move(header), arguments.recipients, kPartEvery, number);
 }
 
 Status check_backup_checksum(const std::string& path) {
@@ -184,7 +186,7 @@ class Recording {
       auto link = pages_.finish();
       if (!link) return link.error();
       if (const uint64_t time_ms = pages_.parts().take_stored_label()) note_restorable(time_ms);
-      auto next = begin_page_file(arguments_, cluster_, *link);
+      auto next = begin_page_file(arguments_, cluster_, *link, pages_.parts().number() + 1);
       if (!next) return next.error();
       std::ranges::copy(pages_.parts().needed(), std::back_inserter(basis_));
       pages_ = std::move(*next);
@@ -406,7 +408,7 @@ Status run_continuous_backup(const Arguments& arguments) {
     if (metrics.last_success) report_standing(arguments, {.trouble = public_text_of(error)});
     tidy_up_pages(arguments, *folder);
     publish_failure(arguments, metrics);
-    if (!metrics.last_success) return error;
+    if (!metrics.last_success || store_needs_restart()) return error;
     if (monotonic_now() - began > duration_of_ms(kPauseMsMax)) pause_ms = kFirstPauseMs;
     arguments.warn(error.message + "; changes are not being saved; trying again in " + span_text(pause_ms));
     sleep_for(duration_of_ms(pause_ms));

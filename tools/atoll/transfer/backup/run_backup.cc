@@ -7,6 +7,7 @@
 #include "tools/atoll/transfer/backup/continuous_backup.h"
 #include "tools/atoll/transfer/backup/metrics_file.h"
 #include "tools/atoll/transfer/backup/take_backup.h"
+#include "tools/atoll/transfer/files/s3_request.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -45,8 +46,9 @@ Status run_backup(const Arguments& arguments) {
   for (;;) {
     began = std::max(began + std::chrono::milliseconds(arguments.every_ms), std::chrono::steady_clock::now());
     std::this_thread::sleep_until(began);
-    if (const Status next = back_up_once(arguments, false); !next)
-      arguments.warn(next.error().message + "; trying again in " + span_text(arguments.every_ms));
+    Status next = back_up_once(arguments, false);
+    if (!next && store_needs_restart()) return next;
+    if (!next) arguments.warn(next.error().message + "; trying again in " + span_text(arguments.every_ms));
   }
 }
 

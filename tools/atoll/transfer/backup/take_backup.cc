@@ -185,8 +185,9 @@ void remove_old_files(const Arguments& arguments, const Cluster& cluster, Folder
                    " ahead of the cluster's, so --keep uses the cluster's clock; run NTP on all machines");
     trusted_ms = time->real_ms;
   }
-  const auto keep_from_ms = remove_pages_before(
-      writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms, arguments.follow);
+  const auto keep_from_ms =
+      remove_pages_before(writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms,
+                          arguments.follow, [&arguments](const std::string& text) { arguments.warn(text); });
   const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
   if (!removed)
     arguments.warn(removed.error().message);

@@ -59,8 +59,12 @@ File File::reading(std::string name, uint64_t size, Read read) {
 }
 
 // A file that grows or vanishes would make the programs fail that copy the folder, so a draft has no name.
-Result<File> File::draft(const std::string& path) {
-  if (is_in_bucket(path)) return File(Descriptor(), path);
+Result<File> File::draft(const std::string& path, uint64_t expected_bytes) {
+  if (is_in_bucket(path)) {
+    File object(Descriptor(), path);
+    object.expected_bytes_ = expected_bytes;
+    return object;
+  }
   const std::string folder = folder_of(path);
   Descriptor unnamed(::open(folder.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, kOwnerOnly));
   if (unnamed.valid() && ::access(path_of_descriptor(unnamed).c_str(), F_OK) == 0)
@@ -78,7 +82,7 @@ Result<File> File::draft(const std::string& path) {
 }
 
 ObjectWriter& File::upload() {
-  if (!upload_) upload_ = std::make_shared<ObjectWriter>(name_);
+  if (!upload_) upload_ = std::make_shared<ObjectWriter>(name_, expected_bytes_);
   ensure(upload_->path() == name_, "an object has its name before the first write");
   return *upload_;
 }

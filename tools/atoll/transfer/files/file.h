@@ -29,8 +29,9 @@ class File {
   static Result<File> open(const std::string& path);
   static File reading(std::string name, uint64_t size, Read read);
   // Begins a file that appears only in publish(). Before the first write, set_name() may choose another name
-  // in the same folder. A folder can have one draft at a time for each extension.
-  static Result<File> draft(const std::string& path);
+  // in the same folder. A folder can have one draft at a time for each extension. A bucket needs an
+  // estimate of the size for files of more than 62 GiB.
+  static Result<File> draft(const std::string& path, uint64_t expected_bytes = 0);
   // Fails if the local path exists.
   static Result<File> create(const std::string& path, unsigned permissions);
   // The file has no name, and only this process can decrypt it. An empty `folder`, or one in a bucket, means
@@ -61,7 +62,7 @@ class File {
 
   Descriptor descriptor_;
   std::string name_;
-  uint64_t size_ = 0, written_back_ = 0;
+  uint64_t size_ = 0, written_back_ = 0, expected_bytes_ = 0;
   std::optional<ScratchCipher> cipher_;  // Only a temporary file has it.
   // Without a descriptor, one of these two members does the work.
   Read read_;

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <map>
 #include <mutex>
+#include <ranges>
+#include <span>
 #include <tuple>
 
 #include "tools/atoll/base/times.h"
@@ -45,18 +47,21 @@ Result<Envelope> envelope_without_cursors(const std::string& path) {
 }
 
 // A backup reads its folder several times, and each envelope in a bucket costs a request or more. The
-// envelopes of the last reading are therefore kept under the paths and ETags of their objects.
+// envelopes of the last reading are therefore kept under the paths and ETags of their objects. The same
+// holds for the error of an archived object.
 Status read_envelopes(std::vector<Folder::Entry>& entries) {
   static std::mutex mutex;
-  static std::map<std::string, Envelope> known;
+  static std::map<std::string, Result<Envelope>> known;
   const std::lock_guard guard(mutex);
-  std::map<std::string, Envelope> present;
+  std::map<std::string, Result<Envelope>> present;
   for (Folder::Entry& entry : entries) {
-    const std::string version = entry.path + entry.listed.etag;
+    const std::string version =
+        entry.path + entry.listed.etag + (entry.listed.is_archived ? " archived" : "");
     const auto found = known.find(version);
     entry.envelope = found != known.end() ? found->second : envelope_without_cursors(entry.path);
     if (!entry.envelope && is_store_failure(entry.envelope.error())) return entry.envelope.error();
-    if (entry.envelope && !entry.listed.etag.empty()) present.emplace(version, *entry.envelope);
+    if ((entry.envelope || entry.listed.is_archived) && !entry.listed.etag.empty())
+      present.emplace(version, entry.envelope);
   }
   known = std::move(present);
   return ok();
@@ -69,6 +74,26 @@ bool begins_chain(const Folder::Entry& entry) {
 bool ended_before(const Folder::Entry& entry, uint64_t time_ms) {
   return entry.envelope ? entry.envelope->summary.ended_ms < time_ms
                         : time_in_name(entry.name) < name_time(time_ms);
+}
+
+// The name of an unreadable backup tells only when the backup began. It had ended when it was stored, and
+// when the next backup began.
+bool is_chain_end_old(const Folder::Entry& last, const Folder::Entry& next, uint64_t time_ms) {
+  if (!ended_before(last, time_ms)) return false;
+  return !last.is_unreadable() || time_in_name(next.name) < name_time(time_ms) ||
+         static_cast<uint64_t>(Duration{last.listed.modified_ns}.as_millis()) < time_ms;
+}
+
+// Removes the newest file first, so that an interruption leaves a shorter chain, and no gap. A backup that
+// these credentials may not read could belong to another cluster, so its chain stays.
+Status remove_chain(std::span<const Folder::Entry> chain, size_t& removed) {
+  for (const Folder::Entry& entry : chain)
+    if (!entry.envelope && entry.envelope.error().code == Errc::refused) return entry.envelope.error();
+  for (const Folder::Entry& entry : std::views::reverse(chain)) {
+    if (Status gone = remove_file(entry.path); !gone) return gone;
+    ++removed;
+  }
+  return ok();
 }
 
 Result<ChosenBackup> choose_entry(const Folder& folder, size_t index) {
@@ -195,7 +220,7 @@ Status Folder::check_link(size_t index) const {
   if (before == nullptr || before->number + 1 < entry.number)
     return {Errc::not_found, entry.path + " is an increment of backup number " +
                                  std::to_string(entry.number - 1) + ", which is missing"};
-  if (!before->envelope && before->envelope.error().code == Errc::io) return before->envelope.error();
+  if (before->is_unreadable()) return before->envelope.error();
   // Damage to either file may have changed the checksums that were compared.
   for (const Entry* const one : {before, &entry})
     if (const auto file = BackupFile::open(one->path); !file) return file.error();
@@ -291,7 +316,10 @@ Result<Folder::Entry> FolderWriter::add(const std::function<Result<Envelope>(Fil
   if (!is_in_bucket(folder_.path()))
     for (const char* ending : {"", "-backup"})
       ::unlink((path_in(folder_.path(), kPartialName) + ending).c_str());
-  auto file = File::draft(folder_.next_path(wall_now_ms(), true));
+  uint64_t largest_bytes = 0;
+  for (const Folder::Entry& entry : folder_.entries())
+    largest_bytes = std::max(largest_bytes, entry.listed.bytes);
+  auto file = File::draft(folder_.next_path(wall_now_ms(), true), largest_bytes);
   Result<Envelope> envelope = file ? write(*file) : file.error();
   if (!envelope) return envelope.error();
   const std::string path = folder_.next_path(envelope->header.began_ms, envelope->header.is_full());
@@ -304,26 +332,32 @@ Result<Folder::Entry> FolderWriter::add(const std::function<Result<Envelope>(Fil
 
 Status FolderWriter::mark_newest(const std::string& content) const {
   Status status = store_file(marker_path(folder_.path(), folder_.next_number()), content);
+  if (!status) return status;
   for (const std::string& marker : folder_.markers())
     if (status) status = remove_file(marker);
-  return status;
+  return status || status.error().code == Errc::refused ? ok() : status;  // Readers use the highest number.
 }
 
-// Removes the newest file of a chain first, so that an interruption leaves a shorter chain, and no gap.
+// A chain that cannot be removed, for example because it is still locked, does not hold up the other chains.
 Result<size_t> FolderWriter::remove_chains_before(uint64_t time_ms) {
   const auto now = Folder::read(folder_.path());
   if (!now) return now.error();
   const std::vector<Folder::Entry>& entries = now->entries();
   size_t removed = 0;
-  bool is_old = false;
-  for (size_t index = entries.size(); index-- > 0;) {
-    const bool ends_older_chain = index + 1 < entries.size() && begins_chain(entries[index + 1]);
-    if (ends_older_chain) is_old = ended_before(entries[index], time_ms);
-    if (!is_old) continue;
-    if (Status gone = remove_file(entries[index].path); !gone) return gone.error();
-    ++removed;
+  Status outcome = ok();
+  for (size_t first = 0, next = 1; next < entries.size(); ++next) {
+    if (!begins_chain(entries[next])) continue;
+    const auto chain = std::span(entries).subspan(first, next - first);
+    first = next;
+    if (!is_chain_end_old(chain.back(), entries[next], time_ms)) continue;
+    const Status gone = remove_chain(chain, removed);
+    if (!gone && is_store_failure(gone.error())) return gone.error();
+    if (outcome) outcome = gone;
   }
-  return removed;
+  if (outcome) return removed;
+  return {outcome.error().code,
+          "--keep has removed " + std::to_string(removed) +
+              " of the old backups, and leaves the others for later: " + outcome.error().message};
 }
 
 Result<ChosenBackup> choose_backup(const std::string& path, std::optional<uint64_t> before_ms) {

@@ -27,6 +27,10 @@ class Folder {
     ListedFile listed = {};
 
     bool is_encrypted() const { return envelope && envelope->header.is_encrypted(); }
+    // Unlike a damaged file, such a file may become readable again.
+    bool is_unreadable() const {
+      return !envelope && (envelope.error().code == Errc::io || envelope.error().code == Errc::refused);
+    }
   };
 
   static Result<Folder> read(const std::string& path);
@@ -92,7 +96,7 @@ class FolderWriter {
   // Records the added backup as the newest one, in a marker with this content.
   Status mark_newest(const std::string& content) const;
   // Removes each chain whose newest backup ended before the time, except for the newest chain. Returns the
-  // number of removed files.
+  // number of removed files, or the first error after it has tried every chain.
   Result<size_t> remove_chains_before(uint64_t time_ms);
 
  private:

@@ -19,6 +19,9 @@ class FolderLock {
   virtual Status check() const = 0;
   // Makes sure that the lock is held now, and has been held ever since it was taken.
   virtual Status confirm() { return check(); }
+
+ protected:
+  static Error folder_is_busy(const std::string& folder);
 };
 
 }  // namespace atolldb::tools::backup

@@ -5,10 +5,11 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdlib>
 #include <filesystem>
 
-#include "tools/atoll/base/times.h"
+#include "crdt/base/time.h"
+#include "tools/atoll/transfer/files/lease_object.h"
+#include "tools/atoll/transfer/files/s3_listing.h"
 #include "tools/atoll/transfer/files/s3_request.h"
 
 namespace atolldb::tools::backup {
@@ -34,37 +35,6 @@ Result<std::vector<ListedFile>> list_local_files(const std::string& folder, std:
   const bool is_absent = error == std::errc::no_such_file_or_directory || error == std::errc::not_a_directory;
   return {is_absent ? Errc::not_found : Errc::io,
           "cannot read the folder " + folder + ": " + error.message()};
-}
-
-Result<std::vector<ListedFile>> list_objects(const std::string& folder, std::string_view prefix) {
-  constexpr size_t kTimeWithSecondsBytes = 19;
-  const auto place = parse_bucket_path(folder);
-  if (!place) return place.error();
-  const Error garbled{Errc::invalid, "cannot read " + folder + ": the store's listing is not valid"};
-  S3Request request{.path = folder, .root = "ListBucketResult", .is_listing = true};
-  request.query = {{"list-type", "2"}, {"delimiter", "/"}, {"max-keys", "1000"}};
-  request.query["prefix"] = (place->key.empty() ? "" : place->key + "/") + std::string(prefix);
-  for (std::vector<ListedFile> files;;) {
-    const auto page = send_to_store(request);
-    if (!page) return page.error();
-    std::string key;
-    for (std::string_view rest = page->body, object; !(object = take_element(rest, "Contents")).empty();) {
-      const auto ms = parse_time(element_text(object, "LastModified").substr(0, kTimeWithSecondsBytes) + "Z");
-      if (!ms) return garbled;
-      const int64_t ns = Duration::millis(static_cast<int64_t>(*ms)).ns;
-      key = element_text(object, "Key");
-      files.push_back({file_name_of(key), std::strtoull(element_text(object, "Size").c_str(), nullptr, 10),
-                       ns, ns, element_text(object, "ETag")});
-    }
-    if (element_text(page->body, "IsTruncated") != "true") return files;
-    const std::string next = element_text(page->body, "NextContinuationToken");
-    const auto asked = request.query;
-    // libcurl 8.14 signs a "+" in a query wrongly, and Amazon's tokens often have one.
-    const bool uses_key = next.find('+') != std::string::npos && !key.empty();
-    request.query.erase(uses_key ? "continuation-token" : "start-after");
-    request.query[uses_key ? "start-after" : "continuation-token"] = uses_key ? key : next;
-    if (next.empty() || request.query == asked) return garbled;
-  }
 }
 
 }  // namespace
@@ -98,7 +68,9 @@ Status create_folder(const std::string& path) {
 }
 
 Result<std::vector<ListedFile>> list_files(const std::string& folder, std::string_view prefix) {
-  auto files = is_in_bucket(folder) ? list_objects(folder, prefix) : list_local_files(folder, prefix);
+  const ListingScope scope{.prefix = std::string(prefix),
+                           .unwanted_prefix = std::string(prefix.empty() ? kDatedLeasePrefix : "")};
+  auto files = is_in_bucket(folder) ? list_objects(folder, scope) : list_local_files(folder, prefix);
   if (files) std::ranges::sort(*files, {}, &ListedFile::name);
   return files;
 }

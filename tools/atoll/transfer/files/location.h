@@ -16,7 +16,8 @@ struct ListedFile {
   uint64_t bytes = 0;
   // Both times come from the storage's clock. Unlike a modification time, a change time cannot be set.
   int64_t modified_ns = 0, changed_ns = 0;
-  std::string etag = {};  // Only an object has it.
+  std::string etag = {};     // Only an object has it.
+  bool is_archived = false;  // The object can be read only while the store has brought it back.
 };
 
 std::string path_in(const std::string& folder, std::string_view name);
@@ -28,12 +29,12 @@ bool is_folder(const std::string& path);
 // Creates a folder that only its owner may read, unless the folder exists.
 Status create_folder(const std::string& path);
 // Returns the files whose names have the prefix, sorted by name. Errc::not_found: no such local folder
-// exists.
+// exists. Without a prefix, the result may lack the objects of leases.
 Result<std::vector<ListedFile>> list_files(const std::string& folder, std::string_view prefix = {});
 
 // Creates a file, which appears whole and durable, or not at all.
 Status store_file(const std::string& path, BytesView content);
-// A file that is gone already is no error.
+// A file that is gone already is no error. Errc::refused: the store does not let the object go.
 Status remove_file(const std::string& path);
 
 // Returns whether the error concerns the whole store, and so says nothing about the file that it names.

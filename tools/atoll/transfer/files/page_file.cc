@@ -100,13 +100,15 @@ Result<std::vector<std::string>> page_files_in(const std::string& folder) {
 }
 
 Result<PageWriter> PageWriter::create(const std::string& folder, Header header, const Recipients& recipients,
-                                      Duration part_every) {
+                                      Duration part_every, uint64_t number) {
   const std::string path = path_in(folder, kPageFolder);
   if (Status created = create_folder(path); !created) return created.error();
-  const auto earlier = StoredPages::list(folder);
-  if (!earlier) return earlier.error();
-  const std::string name =
-      numbered_name(earlier->empty() ? 1 : earlier->back().number + 1, header.began_ms, kPageSuffix);
+  if (number == 0) {
+    const auto earlier = StoredPages::list(folder);
+    if (!earlier) return earlier.error();
+    number = earlier->empty() ? 1 : earlier->back().number + 1;
+  }
+  const std::string name = numbered_name(number, header.began_ms, kPageSuffix);
   PageWriter writer(PartWriter(path_in(path, name), part_every, check_page_checksums));
   if (!recipients.empty()) writer.stream_ = CipherStream::create(recipients, header.seal);
   writer.lines_ = header_line(header, {}) + '\n';

@@ -59,9 +59,10 @@ struct PageRecord {
 class PageWriter {
  public:
   // Adds a file to the folder of backups. Header::parent is the link() of the file that it continues, if any.
-  // With `part_every`, the caller must poll parts().
+  // With `part_every`, the caller must poll parts(). A known `number` saves a listing of all parts.
   static Result<PageWriter> create(const std::string& folder, Header header,
-                                   const Recipients& recipients = {}, Duration part_every = {});
+                                   const Recipients& recipients = {}, Duration part_every = {},
+                                   uint64_t number = 0);
 
   Status add(const Line& change);
   // The changes that follow replace the whole partition.

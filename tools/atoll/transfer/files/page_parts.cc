@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <charconv>
 #include <memory>
 
@@ -13,6 +14,8 @@ namespace {
 
 constexpr std::string_view kPartSuffix = ".part";
 constexpr size_t kShortPartsMax = 59, kLongPartBytes = 8U << 20, kUnstoredBytesMax = 16U << 20;
+// A store that keeps the parts of so many files also keeps those of the later files.
+constexpr size_t kRefusedRemovalsMax = 3;
 constexpr uint64_t kMergeStepBytes = 1U << 20, kSlowCopyLosesSecondsMax = 240;
 constexpr Duration kKeptAfterLongPart = Duration::seconds(300),
                    kKeptAfterWholeFile = Duration::seconds(10'800);
@@ -60,7 +63,7 @@ Result<std::vector<StoredPages>> list_stored_pages(const std::string& folder, st
     const auto [second, begin, end] = ending.value_or(std::array<uint64_t, 3>{0, 0, one.bytes});
     StoredPages& file = files.back();
     file.parts.push_back({path_in(folder, one.name), begin, begin + std::min(end - begin, one.bytes), second,
-                          one.modified_ns});
+                          one.modified_ns, one.is_archived});
     if (ending) file.named_bytes = std::max(file.named_bytes, end);
   }
   std::ranges::for_each(files, choose_needed_parts);
@@ -107,10 +110,11 @@ struct PagePartReader {
 // A file that lacks a part stays in parts, whose names are the evidence of that loss.
 Status write_whole_page_file(const StoredPages& pages) {
   if (pages.bytes() < pages.named_bytes ||
+      std::ranges::any_of(pages.needed, &StoredPages::Part::is_archived) ||
       std::ranges::count(pages.parts, pages.path, &StoredPages::Part::path) > 0)
     return ok();
   const File parts = pages.open();
-  auto whole = File::draft(pages.path);
+  auto whole = File::draft(pages.path, parts.size());
   if (!whole) return whole.error();
   for (Bytes step; whole->size() < parts.size(); whole->start_write_back()) {
     Status copied = parts.read(whole->size(), std::min(kMergeStepBytes, parts.size() - whole->size()), step);
@@ -172,8 +176,20 @@ Status merge_page_parts(const std::string& folder, uint64_t open_from, uint64_t 
   const auto files = StoredPages::list(folder);
   if (!files) return files.error();
   Status outcome = ok();
+  size_t refusals = 0;
   for (const StoredPages& file : *files) {
-    Status merged = remove_repeated_parts(file, Duration::millis(static_cast<int64_t>(now_ms)).ns);
+    Status merged = refusals < kRefusedRemovalsMax
+                        ? remove_repeated_parts(file, Duration::millis(static_cast<int64_t>(now_ms)).ns)
+                        : ok();
+    if (!merged && merged.error().code == Errc::refused) {
+      ++refusals;
+      // A locked bucket refuses in every round, and one warning is enough.
+      static std::atomic_flag has_warned;
+      if (!has_warned.test_and_set())
+        outcome = {Errc::refused,
+                   "merged parts stay until the store lets them go: " + merged.error().message};
+      merged = ok();
+    }
     if (merged && file.number < open_from) merged = write_whole_page_file(file);
     if (merged || merged.error().code == Errc::not_found) continue;  // --keep may remove a file meanwhile.
     if (is_store_failure(merged.error())) return merged;

@@ -26,6 +26,7 @@ struct StoredPages {
     uint64_t begin = 0, end = 0;  // The end is the actual one, even if the part is truncated.
     uint64_t second = 0;          // The part was written so long after the page file began.
     int64_t modified_ns = 0;
+    bool is_archived = false;
   };
 
   std::string path;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tools/atoll/transfer/files/s3_request.h"
+#include "tools/atoll/transfer/files/s3_xml.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -10,7 +11,7 @@ namespace {
 constexpr uint64_t kObjectWindowBytesMin = 64U << 10, kObjectWindowBytesMax = 4U << 20;
 // S3 limits the number of parts. The small parts serve for 62 GiB, and all parts for 1.5 TiB.
 constexpr uint64_t kSmallUploadParts = 4'000, kUploadPartsMax = 10'000;
-constexpr size_t kSmallUploadPartBytes = 16U << 20, kLargeUploadPartBytes = 256U << 20;
+constexpr uint64_t kSmallUploadPartBytes = 16U << 20, kLargeUploadPartBytes = 256U << 20;
 
 Result<S3Reply> get_object_range(const std::string& path, uint64_t offset, uint64_t bytes) {
   return send_to_store(
@@ -55,6 +56,12 @@ Status ObjectReader::read(uint64_t offset, size_t bytes, Bytes& out) {
   return ok();
 }
 
+uint64_t upload_part_bytes(uint64_t expected_bytes, uint64_t sent_parts) {
+  if (sent_parts >= kSmallUploadParts) return kLargeUploadPartBytes;
+  const uint64_t steps = 1 + expected_bytes / (kSmallUploadParts * kSmallUploadPartBytes / 2);
+  return std::min(steps * kSmallUploadPartBytes, kLargeUploadPartBytes);
+}
+
 ObjectWriter::~ObjectWriter() {
   if (upload_id_.empty()) return;
   (void)send_to_store(
@@ -62,20 +69,23 @@ ObjectWriter::~ObjectWriter() {
 }
 
 Status ObjectWriter::write(BytesView bytes) {
-  for (;;) {
-    const size_t part_bytes = parts_ < kSmallUploadParts ? kSmallUploadPartBytes : kLargeUploadPartBytes;
+  for (const uint64_t chosen = chosen_upload_part_bytes();;) {
+    const size_t part_bytes = chosen != 0 ? chosen : upload_part_bytes(expected_bytes_, parts_);
     const BytesView taken = bytes.substr(0, part_bytes - buffer_.size());
     if (!buffer_.empty()) buffer_.reserve(part_bytes);
     buffer_.append(taken);
     bytes.remove_prefix(taken.size());
     if (bytes.empty()) return ok();
     if (Status sent = send_part(); !sent) return sent;
+    buffer_.clear();
   }
 }
 
 Status ObjectWriter::send_part() {
   if (parts_ == kUploadPartsMax)
-    return {Errc::too_large, path_ + " would exceed 1.5 TiB; divide the keys with --database or --prefix"};
+    return {Errc::too_large, path_ +
+                                 " would exceed 10,000 parts; raise ATOLL_S3_PART_MIB, or divide the keys "
+                                 "with --database or --prefix"};
   if (upload_id_.empty()) {
     const auto begun = send_to_store({.method = "POST",
                                       .path = path_,
@@ -90,7 +100,6 @@ Status ObjectWriter::send_part() {
   if (!sent) return sent.error();
   receipts_ += "<Part><PartNumber>" + number + "</PartNumber><ETag>" + sent->etag + "</ETag></Part>";
   sent_bytes_ += buffer_.size();
-  buffer_.clear();
   return ok();
 }
 
@@ -99,19 +108,30 @@ Status ObjectWriter::finish() {
     const auto sent = send_to_store({"PUT", path_, {}, buffer_});
     return sent ? ok() : sent.error();
   }
-  if (Status sent = send_part(); !sent) return sent;
+  const Status sent = send_part();
+  return sent ? complete_upload() : sent;
+}
+
+// If only the reply was lost, the repeated request finds no upload, or is not allowed to replace the object.
+// The object's size and last bytes therefore decide. The last bytes of a backup are its checksum.
+Status ObjectWriter::complete_upload() {
   const std::string list = "<CompleteMultipartUpload>" + receipts_ + "</CompleteMultipartUpload>";
   const auto completed =
       send_to_store({"POST", path_, {{"uploadId", upload_id_}}, list, {}, "CompleteMultipartUploadResult"});
-  // If only the reply was lost, the repeated request finds no upload, and the object exists.
-  if (!completed && completed.error().code != Errc::not_found) return completed.error();
+  if (!completed && completed.error().code == Errc::unavailable) return completed.error();
+  const uint64_t tail_bytes = std::min<uint64_t>(buffer_.size(), kObjectWindowBytesMin);
+  auto stored = get_object_range(path_, 0, 1);
+  if (stored && stored->object_bytes == sent_bytes_)
+    stored = get_object_range(path_, sent_bytes_ - tail_bytes, tail_bytes);
+  const bool is_whole = stored && stored->object_bytes == sent_bytes_ && buffer_.ends_with(stored->body);
+  if (!completed && !is_whole) return completed.error();
   upload_id_.clear();
-  const auto stored = get_object_range(path_, 0, 1);
-  if (!stored) return completed ? stored.error() : completed.error();
-  if (stored->object_bytes == sent_bytes_) return ok();
+  if (!stored) return stored.error();
+  if (is_whole) return ok();
   (void)send_to_store({"DELETE", path_});
-  return {Errc::io, "the store has kept " + std::to_string(stored->object_bytes) + " bytes of " + path_ +
-                        ", expected " + std::to_string(sent_bytes_)};
+  return {Errc::io, "the store has not kept " + path_ + " as it was sent: found " +
+                        std::to_string(stored->object_bytes) + " bytes, expected " +
+                        std::to_string(sent_bytes_)};
 }
 
 }  // namespace atolldb::tools::backup

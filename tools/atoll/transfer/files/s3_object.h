@@ -26,10 +26,15 @@ class ObjectReader {
   Bytes window_;
 };
 
+// Returns the size of the part that follows `sent_parts` parts. All parts of an object are equal, as some
+// stores demand, unless the object grows beyond both 62 GiB and twice `expected_bytes`.
+uint64_t upload_part_bytes(uint64_t expected_bytes, uint64_t sent_parts);
+
 // The object appears only in finish(). A large object is sent as a multipart upload.
 class ObjectWriter {
  public:
-  explicit ObjectWriter(std::string path) : path_(std::move(path)) {}
+  ObjectWriter(std::string path, uint64_t expected_bytes)
+      : path_(std::move(path)), expected_bytes_(expected_bytes) {}
   ObjectWriter(const ObjectWriter&) = delete;
   ObjectWriter& operator=(const ObjectWriter&) = delete;
   ~ObjectWriter();
@@ -41,10 +46,11 @@ class ObjectWriter {
 
  private:
   Status send_part();
+  Status complete_upload();
 
   std::string path_, upload_id_, receipts_;
   Bytes buffer_;
-  uint64_t parts_ = 0, sent_bytes_ = 0;
+  uint64_t expected_bytes_, parts_ = 0, sent_bytes_ = 0;
 };
 
 }  // namespace atolldb::tools::backup

@@ -1,7 +1,6 @@
 #pragma once
-// Sends one request to the S3 store that the AWS_* variables name. libcurl signs and transfers it. That
-// library is loaded at the first request, because its thirty dependencies would slow the start of every
-// command. Any thread may send requests. No error contains a secret.
+// Sends one request to the S3 store that the variables or the profile name. Any thread may send requests. No
+// error contains a secret, and no request replaces an object unless the store lacks conditional writes.
 
 #include <cstdint>
 #include <map>
@@ -33,16 +32,16 @@ struct S3Reply {
 };
 
 // Repeats the request while its failure may pass. Errc::not_found: the bucket lacks the object or upload.
-// Errc::unavailable: the store does not answer. Errc::forbidden, Errc::full, Errc::invalid, Errc::io.
+// Errc::unavailable: the store does not answer. Errc::refused: this object may not be read or removed.
+// Errc::busy: the object exists with another content. Errc::forbidden, Errc::full, Errc::invalid, Errc::io.
 Result<S3Reply> send_to_store(const S3Request& request);
 void set_store_retry_limit(uint32_t seconds);
 // Returns the names and values of the variables with which another machine reaches the same store. They name
 // no file or program, and leave out temporary credentials. backups::is_store_variable() accepts each name.
 Result<std::vector<std::pair<std::string, std::string>>> portable_store_variables();
-
-// Returns the content of the next element of that name, or nothing, and removes all up to its end from `xml`.
-std::string_view take_element(std::string_view& xml, std::string_view name);
-// Returns the text of the first element of that name.
-std::string element_text(std::string_view xml, std::string_view name);
+// Returns whether the store keeps refusing the credentials of the variables, which only a restart replaces.
+bool store_needs_restart();
+// Returns the size that the operator has chosen for the parts of an upload, or 0.
+uint64_t chosen_upload_part_bytes();
 
 }  // namespace atolldb::tools::backup

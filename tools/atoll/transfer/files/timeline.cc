@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "tools/atoll/base/times.h"
+
 namespace atolldb::tools::backup {
 namespace {
 
@@ -16,6 +18,17 @@ size_t count_begun_by(const std::vector<std::string>& paths, uint64_t time_ms, u
     count = file + 1;
   }
   return count;
+}
+
+// Returns the first page file that the times from `time_ms` on may need, and reads no file. The first marks
+// of a file rest on the file before it. A file holds no time after its last write.
+size_t first_file_in_reach(const std::vector<StoredPages>& files, size_t begun, uint64_t time_ms) {
+  constexpr Duration kStoreClockErrorMax = Duration::seconds(900);
+  if (begun == 0) return 0;
+  const Duration written{
+      std::ranges::max(files[begun - 1].parts, {}, &StoredPages::Part::modified_ns).modified_ns};
+  if ((written + kStoreClockErrorMax).as_millis() < static_cast<int64_t>(time_ms)) return begun;
+  return begun - std::min<size_t>(begun, 2);
 }
 
 }  // namespace
@@ -134,30 +147,38 @@ Timeline latest_timeline(const Folder& folder, const std::vector<std::string>& p
 }
 
 Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, uint64_t now_ms,
-                                     bool keeps_newest) {
-  auto paths = page_files_in(folder.path());
-  if (!paths) return paths.error();
-  if (paths->empty()) return time_ms;
-  const size_t begun = count_begun_by(*paths, time_ms, now_ms);
-  size_t old_files = std::min(begun, paths->size() - (keeps_newest ? 1 : 0));
+                                     bool keeps_newest, const std::function<void(const std::string&)>& warn) {
+  const auto files = StoredPages::list(folder.path());
+  if (!files) return files.error();
+  if (files->empty()) return time_ms;
+  std::vector<std::string> paths;
+  for (const StoredPages& file : *files) paths.push_back(file.path);
+  const size_t begun = count_begun_by(paths, time_ms, now_ms);
+  size_t old_files = std::min(begun, paths.size() - (keeps_newest ? 1 : 0));
   // The first marks of the next file still rest on an earlier file.
-  paths->resize(std::min(begun + 1, paths->size()));
-  const Timeline timeline(folder, *paths);
-  // A file that cannot be read now may be needed.
-  for (const Error& problem : timeline.problems())
-    if (problem.code != Errc::corrupt) return problem;
-  for (const Folder::Entry& entry : folder.entries())
-    if (!entry.envelope && entry.envelope.error().code == Errc::io) return entry.envelope.error();
+  paths.resize(std::min(begun + 1, paths.size()));
+  const Timeline timeline(folder, paths);
+  bool has_unreadable = std::ranges::any_of(folder.entries(), &Folder::Entry::is_unreadable);
+  for (const Error& problem : timeline.problems()) {
+    if (is_store_failure(problem) || problem.code == Errc::version) return problem;
+    has_unreadable = has_unreadable || problem.code != Errc::corrupt;
+  }
   uint64_t keep_from_ms = time_ms;
+  // A file that cannot be read now may be needed later. Each page file begins before its backup does.
+  if (const size_t first = first_file_in_reach(*files, begun, time_ms); has_unreadable && first < begun) {
+    old_files = std::min(old_files, first);
+    keep_from_ms = std::min(keep_from_ms, parse_time(time_in_name(paths[first])).value_or(0));
+  }
   for (const Timeline::Span& span : timeline.spans()) {
     if (span.until_ms < time_ms || (span.until_ms > now_ms && span.file + 1 < begun)) continue;
     old_files = std::min(old_files, span.first_file);
     keep_from_ms = std::min(keep_from_ms, folder.entries()[span.base].envelope->summary.ended_ms);
   }
-  for (size_t file = 0; file < old_files; ++file) {
-    const auto stored = StoredPages::find((*paths)[file]);
-    if (Status removed = stored ? stored->remove() : stored.error(); !removed) return removed.error();
-  }
+  // The removal ends at the first failure, because a gap among the page files would look like damage.
+  Status removed = ok();
+  for (size_t file = 0; removed && file < old_files; ++file) removed = (*files)[file].remove();
+  if (!removed && is_store_failure(removed.error())) return removed.error();
+  if (!removed && warn) warn("--keep leaves old changes for later: " + removed.error().message);
   return keep_from_ms;
 }
 

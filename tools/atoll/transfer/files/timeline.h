@@ -3,6 +3,7 @@
 // clock. A time is restored from the last mark at or before it, so the result has no later write.
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -79,8 +80,9 @@ Timeline latest_timeline(const Folder& folder, const std::vector<std::string>& p
 
 // Removes the page files that no time from `time_ms` on needs. Returns the time from which backups must be
 // kept, which is earlier if those times rest on an earlier backup. With `keeps_newest`, the newest file
-// stays.
+// stays. A file that cannot be removed stays too, and `warn` gets its error.
 Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, uint64_t now_ms,
-                                     bool keeps_newest);
+                                     bool keeps_newest,
+                                     const std::function<void(const std::string&)>& warn = {});
 
 }  // namespace atolldb::tools::backup

@@ -19,14 +19,18 @@ class WatchedFile {
   WatchedFile(std::string path, uint64_t bytes, Verify verify)
       : path_(std::move(path)), verify_(verify), bytes_(bytes), modified_(modified()) {}
 
-  // Checks files in a bucket, with one listing for each run of files of one folder.
+  // Checks files in a bucket, with one listing for each run of files of one folder. A locked bucket has
+  // very many parts, so only the parts with the same number are listed.
   static Status check_listed(const std::vector<WatchedFile>& files) {
-    std::string folder;
+    std::pair<std::string, std::string> scope;
     Result<std::vector<ListedFile>> listed = Error();
     for (const WatchedFile& file : files) {
-      if (folder != folder_of(file.path_)) listed = list_files(folder = folder_of(file.path_));
+      const std::string name = file_name_of(file.path_);
+      const std::pair own(folder_of(file.path_),
+                          name.ends_with(".part") ? name.substr(0, name.find('-')) : "");
+      if (std::exchange(scope, own) != own) listed = list_files(own.first, own.second);
       if (!listed) return listed.error();
-      const auto found = std::ranges::find(*listed, file_name_of(file.path_), &ListedFile::name);
+      const auto found = std::ranges::find(*listed, name, &ListedFile::name);
       if (found == listed->end()) return {Errc::not_found, file.path_ + " is gone"};
       if (found->bytes != file.bytes_) return file.wrong_size(found->bytes);
     }
