@@ -109,6 +109,15 @@ class Lease(StoreTest):
             said = stalled.communicate()[0]
             self.assertIn("taken over" if has_successor else "full backup of", said)
 
+    def test_a_successor_that_fails_to_remove_a_lease_backs_up_and_is_noticed(self):
+        stalled = self.stall_backup()
+        [lease] = self.store.names(".lock")
+        self.store.seconds_ahead = 100
+        self.store.before = lambda asked: (asked.command, asked.name) == ("DELETE", lease) and error(500, "")
+        self.back_up("--retry-limit", 1)
+        stalled.send_signal(signal.SIGCONT)
+        self.assertIn("taken over", stalled.communicate()[0])
+
     def test_simultaneous_writers_take_turns_in_a_locked_bucket(self):
         self.store.lock_seconds = 86_400
         writers = [self.spawn("backup", "--to", self.folder) for _ in range(4)]

@@ -93,19 +93,16 @@ std::map<std::string, LeaseObject> BucketLease::rivals_among(const Objects& obje
   return rivals;
 }
 
-// A stalled holder notices that its object is gone. If the store refuses to remove that object, then the
-// store also keeps the new holder's object, which the stalled holder notices instead.
+// A stalled holder notices that its object is gone. If that object cannot be removed, the new holder leaves
+// its own last object behind, which the stalled holder notices instead.
 Status BucketLease::hold(const Announcement& won, const Objects& oldest) {
   listed_ = written_;
   renewed_ns_ = won.time_ns;
   // A writer that can read no backup would take each folder for its own.
   if (const auto read = send_to_store({.path = path_in(folder_, listed_)}); !read) return read.error();
-  for (const LeaseObject& object : won.objects) {
-    const Status removed = object.holder == holder_ ? ok() : remove(object.name, true);
-    if (removed) continue;
-    if (removed.error().code != Errc::refused) return removed;
-    break;
-  }
+  must_leave_trace_ = !std::ranges::all_of(won.objects, [this](const LeaseObject& object) {
+    return object.holder == holder_ || remove(object.name).has_value();
+  });
   Objects older = oldest;
   std::erase_if(older, [&](const LeaseObject& object) {
     return std::ranges::contains(won.objects, object.name, &LeaseObject::name);
@@ -161,19 +158,19 @@ void BucketLease::remove_expired(const Objects& objects) const {
       return;
 }
 
-Status BucketLease::remove(const std::string& name, bool is_retried) const {
+Status BucketLease::remove(const std::string& name) const {
   const auto removed =
-      send_to_store({.method = "DELETE", .path = path_in(folder_, name), .is_retried = is_retried});
+      send_to_store({.method = "DELETE", .path = path_in(folder_, name), .is_retried = false});
   return removed || removed.error().code == Errc::not_found ? ok() : removed.error();
 }
 
 // If the store fails, the lease expires.
 void BucketLease::withdraw() {
   if (written_.empty()) return;
-  Status removed = remove(written_);
+  Status removed = must_leave_trace_ ? Status(Errc::refused, {}) : remove(written_);
   if (removed && !listed_.empty() && listed_ != written_) removed = remove(listed_);
   written_.clear();
-  if (removed ? has_leftovers_ : removed.error().code == Errc::refused)
+  if (removed ? has_leftovers_ : removed.error().code != Errc::unavailable)
     (void)send_to_store({.method = "PUT",
                          .path = path_in(folder_, LeaseObject::name_of_end(store_now_ns(), holder_)),
                          .is_retried = false});

@@ -44,7 +44,7 @@ class BucketLease final : public FolderLock {
   Status renew(bool is_retried);
   void tidy_up(const Objects& recent);
   void remove_expired(const Objects& objects) const;
-  Status remove(const std::string& name, bool is_retried = false) const;
+  Status remove(const std::string& name) const;
   void withdraw();
 
   const std::string folder_;
@@ -55,7 +55,7 @@ class BucketLease final : public FolderLock {
   uint64_t renewals_ = 0;
   int64_t renewed_ns_ = 0;
   int64_t clock_offset_ns_ = Duration::millis(static_cast<int64_t>(wall_now_ms())).ns - monotonic_now().ns;
-  bool has_leftovers_ = false;
+  bool has_leftovers_ = false, must_leave_trace_ = false;
   std::atomic<bool> is_lost_ = false;
   std::promise<void> stop_;
   std::future<void> renewer_;
