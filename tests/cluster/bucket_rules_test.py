@@ -40,11 +40,7 @@ class Rules(StoreTest):
         follower.wait()
 
     def prune(self):
-        return self.back_up("--full", "--keep", "1s", *self.consent)
-
-    @property
-    def consent(self):
-        return ["--yes"] if "--yes" in self.run_atoll("backup", "--help") else []
+        return self.back_up("--full", "--keep", "1s", "--yes")
 
     def assert_backups_work(self):
         self.assertNotIn("warning", self.back_up() + self.back_up())
@@ -131,9 +127,11 @@ class Rules(StoreTest):
 
     def test_listings_go_on_after_pages_of_delete_markers(self):
         self.folder = "s3://backups/a+b"
-        self.follow_briefly()
+        self.follow()
+        write(self.cluster, [("SET", "second", 2)])
+        wait_until("the change is saved", lambda: "second" in self.saved())
         self.store.deleted = {f"a+b/{name}{number}" for number in range(2500) for name in ("changes/000000", "000000")}
-        self.assertIn("first", self.saved())
+        self.assertIn("second", self.saved())
 
     def test_a_new_page_file_lists_no_earlier_parts(self):
         def refuse_to_list_all_parts(request):
@@ -159,7 +157,7 @@ class Rules(StoreTest):
         self.old_backups(1)
         for name in needed:
             self.store.items[name].storage = "GLACIER"
-        self.back_up("--full", "--keep", f"{int(time.time() - began) - 1}s", *self.consent)
+        self.back_up("--full", "--keep", f"{int(time.time() - began) - 1}s", "--yes")
         self.assertLessEqual(set(needed), set(self.store.names()))
 
     def test_an_unreadable_backup_harms_only_its_own_chain(self):

@@ -36,7 +36,7 @@ std::string aws_file_path(const char* variable, const char* usual) {
 
 // `[ profile  "my name" ]` has the title `profile my name`.
 std::string aws_section_title(const std::string& line) {
-  const std::string title = stripped_of(line.substr(1, line.find(']') - 1));
+  std::string title = stripped_of(line.substr(1, line.find(']') - 1));
   const size_t blank = title.find_first_of(" \t");
   if (blank == std::string::npos) return title;
   return title.substr(0, blank) + " " + stripped_of(title.substr(blank), " \t\"'");
