@@ -443,6 +443,12 @@ test('cluster snapshots', python, args: [files('commit/snapshot_test.py'), 'Snap
 # The class Release builds version 0.7, as the upgrade test does.
 test('cluster snapshots, all cases', python, args: [files('commit/snapshot_test.py'), '--long'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+foreach name : ['bucket_rules', 'bucket_lease', 'bucket_credentials']
+  test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')], env: backup_environment,
+    depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+endforeach
+test('cluster bucket lease, all cases', python, args: [files('bucket_lease_test.py'), '--long'],
+  env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
 # The last of these builds the last release, as the upgrade test does.
 foreach name : ['backup', 'backup_faults', 'backup_upgrade']
   test('cluster ' + name.replace('_', ' ') + ', all cases', python,

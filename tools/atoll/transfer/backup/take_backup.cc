@@ -223,8 +223,9 @@ void remove_old_files(const Arguments& arguments, const Cluster& cluster, Folder
     trusted_ms = time->real_ms;
   }
   if (!may_apply_retention(arguments, writer.folder(), trusted_ms)) return;
-  const auto keep_from_ms = remove_pages_before(
-      writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms, arguments.follow);
+  const auto keep_from_ms =
+      remove_pages_before(writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms,
+                          arguments.follow, [&arguments](const std::string& text) { arguments.warn(text); });
   const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
   if (!removed)
     arguments.warn(removed.error().message);
