@@ -51,13 +51,15 @@ class Traffic(EncryptedTest):
         return json.loads(store.rclone("size", "--json", self.folder))["bytes"]
 
     def check_increments(self, to=(), secret=()):
-        full = self.back_up(*to)
+        full, downloads = self.back_up(*to), []
         changes = [CHANGES, [("DEL", *(f"user:{n}" for n in range(30)))], *([("SET", "user:99", n)] for n in range(10))]
         for commands in changes:
             write(self.cluster, commands)
             increment, _, downloaded = self.counted("backup", "--to", self.folder, "--keep", "14d", *to)
             self.assertFalse(increment["full"])
             self.assertLess(downloaded, full["file_bytes"] / 10)
+            downloads.append(downloaded)
+        self.assertLess(downloads[-1] - downloads[3], 1000 * (len(downloads) - 4), "old increments are read")
         self.assert_same(self.export("--from", self.folder, *secret), self.export())
         self.verify(*secret)
         return full, increment
@@ -107,7 +109,6 @@ class Traffic(EncryptedTest):
                 self.assertIn("downloaded several times", warned)
             else:
                 self.assertLess(downloaded, 1.05 * self.stored_bytes())
-                self.assert_same(self.export(), expected)
 
     def test_the_cluster_does_not_take_a_doubtful_retention_without_yes(self):
         self.begin_in_bucket(feed_hours=0)

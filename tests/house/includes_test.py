@@ -72,7 +72,8 @@ LIBRARIES = [
     (r"liburing", r"region/io/os/socket_batch\.cc"),
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
-    (r"zstd", r"tools/atoll/transfer/files/(backup_file|backup_writer|page_file)\.cc|wan/io/zstd_stream\.cc"),
+    (r"zstd", r"tools/atoll/transfer/files/(backup_file|backup_writer|envelope_list|page_file)\.cc|"
+              r"wan/io/zstd_stream\.cc"),
     (r"curl/", r"tools/atoll/transfer/files/s3_request\.cc"),
     (r"lzf", r"region/rdb/input\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),

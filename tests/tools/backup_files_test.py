@@ -4,7 +4,8 @@
     backup_files_test.py ATOLL
 
 The backups in golden/backups were written by version 0.4.0, and those in golden/continuous and golden/encrypted by
-version 0.5.0. They must stay readable. Never regenerate them."""
+version 0.5.0. Version 0.8 wrote golden/segmented. They must stay readable.
+Never regenerate them."""
 
 import hashlib
 import json
@@ -254,6 +255,10 @@ class Files(unittest.TestCase):
         for name in ("./remote:b", "b-2026-12-25T21:40:15"):
             shutil.copytree(self.folder, self.dir / name)
             self.atoll("backup", "verify", name)
+
+    def test_the_golden_chain_of_a_bucket_yields_its_keys(self):
+        self.assertEqual(self.atoll("export", "--from", GOLDEN / "segmented"), (GOLDEN / "segmented.jsonl").read_text())
+        self.atoll("backup", "verify", GOLDEN / "segmented")
 
     def test_a_mistyped_or_unexpanded_place_is_refused_unless_it_is_in_use(self):
         before = sorted(self.dir.iterdir())

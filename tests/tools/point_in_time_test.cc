@@ -170,9 +170,11 @@ TEST_CASE("patches: partitions are reset between random changes, the chain has o
         copy.apply(line, time_ms);
         REQUIRE(sorter.add(Line(line)));
       }
-      REQUIRE(sorter.append_to(chain, time_ms));
+      REQUIRE(sorter.append_to(chain));
+      PlainCopy found = copy_of(chain);
+      found.drop_expired(time_ms);
       copy.drop_expired(time_ms);
-      REQUIRE((copy_of(chain).keys == copy.keys));
+      REQUIRE((found.keys == copy.keys));
     }
 }
 

@@ -65,7 +65,7 @@ class SnapshotReader {
     auto token = read ? region::join_tokens(state.token, read->token) : read.error();
     if (!token) return token.error();
     if (!sorter_.empty())
-      if (Status appended = sorter_.append_to(keys, read->read_ms); !appended) return appended;
+      if (Status appended = sorter_.append_to(keys); !appended) return appended;
     state = std::move(*read);
     state.token = std::move(*token);
     return ok();
@@ -100,7 +100,7 @@ Result<Snapshot> take_snapshot(const Arguments& arguments, const Cluster& cluste
   auto reader = open_collecting_reader(arguments, cluster);
   if (reader) return SnapshotReader(arguments, cluster, std::move(*reader)).read();
   if (reader.error().code == Errc::unavailable) return reader.error();
-  return no_snapshot(reader.error().message == region::kFeedIsOff
+  return no_snapshot(reader.error().code == Errc::invalid
                          ? "nodes before version 0.8 need the change feed for a snapshot"
                          : reader.error().message);
 }

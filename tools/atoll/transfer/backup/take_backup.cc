@@ -70,12 +70,13 @@ Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, 
     return token ? writer.finish(wall_now_ms(), std::move(*token)) : token.error();
   }
   Meter meter("saving");
-  const Status written = keys->walk([&](Line&& line) {
-    if (!line.more) meter.count_key();
-    meter.advance_to(line.piece.hash);
-    return writer.add(line);
-  });
-  if (!written) return written.error();
+  for (ChainCursor cursor(*keys);;) {
+    if (Status moved = cursor.next_key(); !moved) return moved.error();
+    if (cursor.place() == nullptr) break;
+    meter.count_key();
+    meter.advance_to(cursor.place()->hash);
+    if (Status added = writer.add_key(cursor); !added) return added.error();
+  }
   meter.finish();
   return writer.finish(snapshot->state.ended_ms, std::move(snapshot->state.token));
 }

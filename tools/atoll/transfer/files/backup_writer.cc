@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "tools/atoll/transfer/files/json_writer.h"
+#include "tools/atoll/transfer/files/line_parser.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -53,14 +54,37 @@ void BackupWriter::begin_encryption(const Recipients& recipients) {
 }
 
 Status BackupWriter::add(const Line& line) {
+  text_.clear();
+  append_line(text_, line, LineForm::backup);
+  return add_text(line, text_);
+}
+
+// Quotes within keys and values are escaped, so these names occur only as names.
+Status BackupWriter::add_key(ChainCursor& cursor) {
+  if (cursor.is_patched()) return cursor.visit_key([this](Line&& line) { return add(line); });
+  for (bool more = true; more;) {
+    const auto next = cursor.next_line();
+    if (!next) return next.error();
+    const BytesView text = next->value_or(BytesView());
+    const bool is_plain = !text.empty() && !text.contains(R"("more":)") && !text.contains(R"("state":)");
+    const Result<Line> line = is_plain
+                                  ? Line{.piece = {.key = cursor.place()->key, .hash = cursor.place()->hash}}
+                                  : parse_line(text);
+    if (!line) return line.error();
+    if (Status added = add_text(*line, text); !added) return added;
+    more = line->more;
+  }
+  return ok();
+}
+
+// `line` needs no items.
+Status BackupWriter::add_text(const Line& line, BytesView text) {
   if (!within_key_)
     if (Status begun = begin_key(line); !begun) return begun;
   within_key_ = line.more;
   counter_.add(line);
-  text_.clear();
-  append_line(text_, line, LineForm::backup);
-  if (segments_) return segments_->add(line, text_);
-  return unchanged_ ? compare(text_) : write(text_);
+  if (segments_) return segments_->add(line, text);
+  return unchanged_ ? compare(text) : write(text);
 }
 
 Status BackupWriter::begin_key(const Line& line) {
@@ -81,10 +105,10 @@ Status BackupWriter::delete_keys_before(const Place* place) {
       if (Status moved = parent_->next_key(); !moved) return moved;
     const Place* const old = parent_->place();
     if (old == nullptr || (place != nullptr && *old >= *place)) break;
-    text_.clear();
-    append_line(text_, {.piece = {.key = old->key, .hash = old->hash}, .deleted = true}, LineForm::backup);
+    std::string deletion;
+    append_line(deletion, {.piece = {.key = old->key, .hash = old->hash}, .deleted = true}, LineForm::backup);
     ++envelope_.summary.deleted;
-    if (Status written = write(text_); !written) return written;
+    if (Status written = write(deletion); !written) return written;
   }
   return ok();
 }

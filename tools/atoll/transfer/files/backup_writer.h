@@ -36,10 +36,13 @@ class BackupWriter {
   BackupWriter& operator=(const BackupWriter&) = delete;
 
   Status add(const Line& line);
+  // Adds the lines of the cursor's key. Most lines are copied without being parsed.
+  Status add_key(ChainCursor& cursor);
   // Writes the end line and syncs the file. Without the end line, no reader accepts the file.
   Result<Envelope> finish(uint64_t ended_ms, Bytes token, uint64_t read_ms = 0);
 
  private:
+  Status add_text(const Line& line, BytesView text);
   Status begin_key(const Line& line);
   // Writes a deletion for each key of the parent before `place`, or for all remaining keys if `place` is
   // null.

@@ -54,6 +54,8 @@ class ChainCursor {
   Status next_key();
   // Returns the current key, or nullptr behind the last key.
   const Place* place() const { return place_ ? &*place_ : nullptr; }
+  // Returns whether the current key has a patch, so that only visit_key() yields its content.
+  bool is_patched() const { return cursors_[current_].is_patch(); }
   // Returns the next line of the current key, which is valid until the next call, or nothing at the key's
   // end.
   Result<std::optional<BytesView>> next_line();

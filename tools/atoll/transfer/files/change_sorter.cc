@@ -60,9 +60,8 @@ void ChangeSorter::reset(uint32_t partition, uint32_t partitions) {
   held_resets_[partition] = true;
 }
 
-Status ChangeSorter::append_to(Chain& chain, uint64_t read_ms) {
-  if (Status added = add_run([this](const LineVisitor& visit) { return drain_held(visit); }, read_ms); !added)
-    return added;
+Status ChangeSorter::append_to(Chain& chain) {
+  if (Status spilled = spill(); !spilled) return spilled;
   for (Run& run : std::exchange(runs_, {})) chain.append(std::move(run.file), run.resets);
   return ok();
 }
@@ -99,12 +98,12 @@ Status ChangeSorter::drain_newest_runs(size_t count, const LineVisitor& visit) {
   return chain.walk(visit);
 }
 
-Status ChangeSorter::add_run(const std::function<Status(const LineVisitor&)>& source, uint64_t read_ms) {
+Status ChangeSorter::add_run(const std::function<Status(const LineVisitor&)>& source) {
   auto file = File::temporary(spool_folder_);
   if (!file) return file.error();
   BackupWriter writer(*file, {.parent = "the earlier runs", .from_feed = true}, {}, nullptr, {});
   if (Status written = source([&writer](Line&& line) { return writer.add(line); }); !written) return written;
-  if (const auto finished = writer.finish(0, {}, read_ms); !finished) return finished.error();
+  if (const auto finished = writer.finish(0, {}); !finished) return finished.error();
   auto run = BackupFile::adopt(std::move(*file));
   if (!run) return run.error();
   runs_.push_back({std::move(*run), std::exchange(held_resets_, {})});

@@ -28,9 +28,8 @@ class ChangeSorter {
   bool empty() const { return held_.empty() && runs_.empty() && held_resets_.empty(); }
   // Visits the sum of all changes, and empties the sorter. Requires: reset() has not been called.
   Status drain(const LineVisitor& visit);
-  // Moves all changes to the end of the chain, or fails without changing the chain. `read_ms` is as in a
-  // Summary.
-  Status append_to(Chain& chain, uint64_t read_ms);
+  // Moves all changes to the end of the chain, or fails without changing the chain.
+  Status append_to(Chain& chain);
 
  private:
   struct HeldKey {
@@ -46,7 +45,7 @@ class ChangeSorter {
 
   Status drain_held(const LineVisitor& visit);
   Status drain_newest_runs(size_t count, const LineVisitor& visit);
-  Status add_run(const std::function<Status(const LineVisitor&)>& source, uint64_t read_ms = 0);
+  Status add_run(const std::function<Status(const LineVisitor&)>& source);
   Status spill();
 
   const std::string spool_folder_;

@@ -128,12 +128,11 @@ Bytes end_frame(Summary& summary, Sha256& checksum) {
   return frame.append(summary.sha256).append(kEndLineEnds);
 }
 
-std::optional<EndFrame> parse_end_frame(BytesView tail) {
-  const size_t at = tail.rfind(kEndLineBegins);
-  if (at == BytesView::npos || at < kRawFrameHeaderBytes) return std::nullopt;
-  const BytesView line = tail.substr(at);
-  if (tail.substr(at - kRawFrameHeaderBytes, kRawFrameHeaderBytes) != raw_frame_header(line.size()))
-    return std::nullopt;
+std::string end_line(const Summary& summary) {
+  return claims_of(summary).append(summary.sha256).append(kEndLineEnds);
+}
+
+std::optional<Summary> parse_end_line(std::string_view line) {
   JsonMembers members(line);
   Summary summary{members.number("keys"),     members.number("changed"),
                   members.number("deleted"),  members.number("bytes"),
@@ -147,10 +146,20 @@ std::optional<EndFrame> parse_end_frame(BytesView tail) {
     summary.header_bytes = members.number("header_bytes");
     summary.index_bytes = members.number("index_bytes");
   }
-  const std::string unchecked = summary.sha256 + std::string(kEndLineEnds);
-  if (!members.valid() || unchecked.size() != kUncheckedBytes || !line.ends_with(unchecked))
+  return members.valid() ? std::optional(std::move(summary)) : std::nullopt;
+}
+
+std::optional<EndFrame> parse_end_frame(BytesView tail) {
+  const size_t at = tail.rfind(kEndLineBegins);
+  if (at == BytesView::npos || at < kRawFrameHeaderBytes) return std::nullopt;
+  const BytesView line = tail.substr(at);
+  if (tail.substr(at - kRawFrameHeaderBytes, kRawFrameHeaderBytes) != raw_frame_header(line.size()))
     return std::nullopt;
-  return EndFrame{std::move(summary), kRawFrameHeaderBytes + line.size(),
+  std::optional<Summary> summary = parse_end_line(line);
+  if (!summary) return std::nullopt;
+  const std::string unchecked = summary->sha256 + std::string(kEndLineEnds);
+  if (unchecked.size() != kUncheckedBytes || !line.ends_with(unchecked)) return std::nullopt;
+  return EndFrame{std::move(*summary), kRawFrameHeaderBytes + line.size(),
                   std::string(line.substr(0, line.size() - kUncheckedBytes))};
 }
 

@@ -100,6 +100,9 @@ inline constexpr size_t kUncheckedBytes = 64 + 3;  // The checksum's digits, a q
 
 // Returns the end line up to the first digit of its checksum.
 std::string claims_of(const Summary& summary);
+// Returns the whole end line of a finished file, with its line feed.
+std::string end_line(const Summary& summary);
+std::optional<Summary> parse_end_line(std::string_view line);
 // Returns the end frame and sets summary.sha256. `checksum` covers all earlier bytes of the file.
 Bytes end_frame(Summary& summary, Sha256& checksum);
 

@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/files/envelope_list.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -46,10 +47,11 @@ Result<Envelope> envelope_without_cursors(const std::string& path) {
 
 // A backup reads its folder several times, and each envelope in a bucket costs a request or more. The
 // envelopes of the last reading are therefore kept under the paths and ETags of their objects.
-Status read_envelopes(std::vector<Folder::Entry>& entries) {
+Status read_envelopes(std::vector<Folder::Entry>& entries, const std::string& marker) {
   static std::mutex mutex;
   static std::map<std::string, Envelope> known;
   const std::lock_guard guard(mutex);
+  if (known.empty() && is_in_bucket(marker)) known.insert_range(read_envelope_list(marker));
   std::map<std::string, Envelope> present;
   for (Folder::Entry& entry : entries) {
     const std::string version = entry.path + entry.listed.etag;
@@ -141,7 +143,9 @@ Result<Folder> Folder::read(const std::string& path) {
     else if (file.name.ends_with(kSuffix) && !file.name.starts_with('.'))
       folder.misnamed_.push_back(path_in(path, file.name));
   }
-  if (Status read = read_envelopes(folder.entries_); !read) return read.error();
+  if (Status read = read_envelopes(folder.entries_, folder.markers_.empty() ? "" : folder.newest_marker());
+      !read)
+    return read.error();
   std::ranges::sort(folder.entries_, {},
                     [](const Entry& entry) { return std::tie(entry.number, entry.name); });
   return folder;

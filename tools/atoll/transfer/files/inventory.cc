@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/files/envelope_list.h"
 #include "tools/atoll/transfer/files/json_members.h"
 #include "tools/atoll/transfer/files/json_writer.h"
 
@@ -65,7 +66,7 @@ Status record_files(const FolderWriter& writer) {
     JsonObject(text).bytes("file", name).number("bytes", bytes).close();
     text += '\n';
   }
-  return writer.mark_newest(text);
+  return writer.mark_newest(text + envelope_list_of(*folder));
 }
 
 std::vector<Error> find_lost_files(const Folder& folder) {
