@@ -151,7 +151,7 @@ TEST_CASE("patches: random changes pass through runs and increments, the chain e
 
 TEST_CASE("patches: partitions are reset between random changes, the chain has only the later changes") {
   const Recorded folder;
-  folder.back_up("Aa", 0);
+  folder.back_up("aA", 0);
   Prng dice(2);
   for (const size_t held_bytes_max : {size_t{1}, size_t{4'000}, ChangeSorter::kHeldBytesMax})
     for (int run = 0; run < 20; ++run) {

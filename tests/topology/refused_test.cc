@@ -269,8 +269,8 @@ TEST_CASE("refused topology: wrong links, place and remedy named", "[topology][G
        "bytes_per_second_max; did you mean \"delay_ms\"?"},
       {"[\"eu\", \"us\"]\n", "[\"eu\", \"us\"]\ndelay_ms = 60001\n",
        "t.toml:40:12: found delay_ms = 60001 in [[link]], expected an integer from 0 to 60000"},
-      {"[\"eu\", \"us\"]\n", "[\"eu\", \"us\"]\ndelay_ms = \"40ms\"\n",
-       "t.toml:40:12: found delay_ms = \"40ms\" in [[link]], expected an integer from 0 to 60000: 40, "
+      {"[\"eu\", \"us\"]\n", "[\"eu\", \"us\"]\ndelay_ms = \"40\"\n",
+       "t.toml:40:12: found delay_ms = \"40\" in [[link]], expected an integer from 0 to 60000: 40, "
        "without quotes"},
       {"[\"eu\", \"us\"]\n", "[\"eu\", \"us\"]\nbytes_per_second_max = 0\n",
        "t.toml:40:24: found bytes_per_second_max = 0 in [[link]], expected an integer from 1 to "

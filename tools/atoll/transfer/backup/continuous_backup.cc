@@ -118,7 +118,9 @@ class Recording {
       if (status) status = reader_.check_progress();
       if (status) status = backup_.valid() ? collect_backup() : begin_backup_if_due();
       if (status) status = watch_.poll();
-      if (status && !arguments_.with_caches && !cluster_.check_same_caches()) status = caches_have_changed();
+      if (status && !arguments_.with_caches && !arguments_.selection.database &&
+          !cluster_.check_same_caches())
+        status = caches_have_changed();
       if (status) status = check_files_if_due();
       if (status) status = mark_if_due();
       if (status) status = pages_.parts().poll();
