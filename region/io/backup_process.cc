@@ -51,7 +51,7 @@ std::vector<std::string> environment_for(const backups::Setting& setting,
   std::vector<std::string> entries;
   for (char* const* next = environ; *next != nullptr; ++next) {
     const std::string_view entry = *next, name = entry.substr(0, entry.find('='));
-    const bool is_replaced = is_set(name) || name.starts_with("AWS_ENDPOINT_URL") ||
+    const bool is_replaced = is_set(name) || name == "AWS_ENDPOINT_URL" || name == "AWS_ENDPOINT_URL_S3" ||
                              (name == "AWS_SESSION_TOKEN" && is_set("AWS_ACCESS_KEY_ID"));
     if (!is_replaced && !name.starts_with("ATOLL_") && name != "NOTIFY_SOCKET") entries.emplace_back(entry);
   }

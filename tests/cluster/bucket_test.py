@@ -18,7 +18,6 @@ from continuous_backup_test import CHANGES, STREAM, now_ms
 from encrypted_backup_test import EncryptedTest
 from machines import Machine
 from object_store import SECRET, Fault, ObjectStore, Relay, isolate
-from walkthrough import steps
 
 store = ObjectStore()
 
@@ -252,7 +251,7 @@ class Page(recovery_test.PageTest):
     def prepare_machine(self, machine: Machine) -> None:
         machine.environment.update(store.variables)
         (machine.root / "etc/default").mkdir()
-        settings = re.findall(r"(?s)```ini .*?\n(.*?)```", steps(7, 7))[0]
+        settings = re.findall(r"(?s)```ini\n(.*?)```", recovery_test.SERVICE)[0]
         for name, value in store.variables.items():
             settings, count = re.subn(f"(?m)^{name}=.*", f"{name}={value}", settings)
             self.assertEqual(count, 1)
