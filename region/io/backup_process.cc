@@ -115,7 +115,7 @@ void BackupProcess::start(const backups::Setting& setting) {
 // A backup's folder stays valid whenever its writer dies. The child gets a moment only to remove its lock.
 void BackupProcess::stop() {
   if (kill_at_) return;
-  kill_at_ = monotonic_time() + kChildEndsWithin;
+  kill_at_ = system_now().monotonic + kChildEndsWithin;
   signal_child(SIGTERM);
 }
 
@@ -127,7 +127,7 @@ void BackupProcess::signal_child(int signal) {
 
 std::optional<std::string> BackupProcess::take_end() {
   if (node_options_() != used_options_) stop();
-  if (kill_at_ && monotonic_time() >= *kill_at_) signal_child(SIGKILL);
+  if (kill_at_ && system_now().monotonic >= *kill_at_) signal_child(SIGKILL);
   std::unique_lock lock(mutex_);
   const std::vector<std::string> lines = std::exchange(unlogged_, {});
   std::optional<std::string> end = std::exchange(end_, std::nullopt);
