@@ -1,5 +1,5 @@
 #pragma once
-// Reads durations as people type them, for all commands and files (docs/reference/durations.md).
+// Reads durations as people type them, for all commands and files (docs/reference/cli.md).
 
 #include <cstdint>
 #include <optional>

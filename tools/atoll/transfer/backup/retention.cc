@@ -15,7 +15,7 @@ namespace {
 constexpr uint64_t kDoubtfulLossMsMin = 3'600'000;
 // A short retention removes a whole chain whenever a new chain begins. That is doubtful only if the chain is
 // this long, and this many times as long as the retention.
-constexpr uint64_t kLongChainMs = 2 * 86'400'000, kLongChainFactor = 50;
+constexpr uint64_t kLongChainMs = uint64_t{2} * 86'400'000, kLongChainFactor = 50;
 
 // A chain or a page file, which --keep removes as a whole when its end is too old.
 struct Stretch {

@@ -167,12 +167,15 @@ void print_verdict(const Arguments& arguments, const std::string& name, const Re
                    const Status& status, bool only_checksum) {
   if (arguments.json) return print_entry_json(name, envelope, status, only_checksum);
   if (status && only_checksum) {
-    std::cout << name << ": checksum ok, encrypted content not checked without --decrypt-with" << std::endl;
+    std::cout << name << ": checksum ok, encrypted content not checked without --decrypt-with"
+              << "\n"
+              << std::flush;
     return;
   }
   const std::optional<uint64_t> keys = status && envelope ? envelope->summary.keys : std::nullopt;
   std::cout << name << (status ? ": ok" : ": cannot be restored")
-            << (keys ? ", " + counted(*keys, "key") : "") << std::endl;
+            << (keys ? ", " + counted(*keys, "key") : "") << "\n"
+            << std::flush;
 }
 
 // A monitor repeats this check all day, and must not download the changes of weeks each time.
@@ -321,7 +324,7 @@ Status run_keygen(const Arguments& arguments) {
   if (arguments.path == "-") return {Errc::invalid, "found \"-\", expected the name of a new file"};
   const BackupSecretKey key = BackupSecretKey::generate();
   if (Status written = write_secret(arguments.path, key.file_text()); !written) return written;
-  std::cout << key.public_key.text() << std::endl;
+  std::cout << key.public_key.text() << "\n" << std::flush;
   std::cerr << "Pass this public key to `atoll backup --encrypt-to`. The secret key is in " << arguments.path
             << ".\nKeep copies of that file away from the backups. Nobody can restore them without it.\n";
   return ok();

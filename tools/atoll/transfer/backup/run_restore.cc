@@ -442,7 +442,7 @@ class Restore {
           std::pair(found.evicted, "evicted from a cache"), std::pair(found.changed, "changed by clients"),
           std::pair(found.missing, "MISSING")})
       if (count > 0) std::cout << ", " << count << " " << text;
-    std::cout << std::endl;
+    std::cout << "\n" << std::flush;
   }
 
   const Arguments& arguments_;

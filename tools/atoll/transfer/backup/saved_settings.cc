@@ -68,7 +68,7 @@ DatabasesRestore DatabasesRestore::plan(const Arguments& arguments, const Cluste
                    " restores that setting" + (is_wanted ? ", and needs the permission operate" : ""));
   }
   if (!arguments.json && !restore.wanted_.empty())
-    std::cout << "plan for the databases: " << restore.text() << std::endl;
+    std::cout << "plan for the databases: " << restore.text() << "\n" << std::flush;
   return restore;
 }
 
@@ -134,7 +134,8 @@ Result<SettingsRestore> SettingsRestore::plan(const Arguments& arguments, const 
     return planned.error();
   if (!arguments.json)
     std::cout << "plan for the settings: "
-              << (restore.changes_settings() ? joined(restore.changes_) : "nothing changes") << std::endl;
+              << (restore.changes_settings() ? joined(restore.changes_) : "nothing changes") << "\n"
+              << std::flush;
   return restore;
 }
 
