@@ -116,8 +116,10 @@ void writer_and_its_region_die(uint64_t seed) {
   for (const uint32_t machine : {0U, 1U, 2U}) s.world.kill(machine, true);
   s.world.start_all();
   s.await_writer("s3://a", 60, "after a restart of all nodes");
+  s.world.kill(5, false);
   s.set(0, "");
-  s.pass(2);
+  s.world.start(5);
+  s.pass(4);
   expect(s.writer_of("s3://a") == kNoWriter, "a writer runs after the end of the backup");
   s.expect_everywhere("");
 }

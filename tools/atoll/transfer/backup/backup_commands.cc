@@ -187,7 +187,7 @@ void register_restore(CLI::App& app, Globals& globals) {
   command.app.add_flag("--users", arguments.with_users,
                        "Also restore the users, without undoing any revocation");
   command.app.add_flag("--settings", arguments.with_settings,
-                       "Also restore the settings of the change feed and of keyspace notifications");
+                       "Also restore the settings of the feed, notifications and all databases");
   command.app.add_flag("--only-users", arguments.only_users, "Restore the users, and no keys")
       ->excludes("--delete", "--before", "--at", "--settings");
   command.app
