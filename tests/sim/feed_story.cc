@@ -95,6 +95,7 @@ class FeedStory {
     if (dice_.chance(1, 4)) reader.options.prefix = kFeedGroup;
     if (dice_.chance(1, 6)) reader.options.database = 0;
     if (dice_.chance(3, 4)) reader.options.page_size = 1 + static_cast<uint32_t>(dice_.below(4));
+    reader.options.borrows_index = plan_.world.lends_feed;
     reader.options.names_only = dice_.chance(1, 8);
     reader.options.resumes_resets = dice_.chance(1, 2);
     reader.options.interval = Duration::millis(40) + up_to_ms(250);
@@ -247,6 +248,8 @@ class FeedStory {
 
   bool has_cause(const Reader& reader, const region::ChangePage& page,
                  const region::FeedCursor& before) const {
+    // A loan is lost whenever the reader reaches another process, or has paused for long.
+    if (plan_.world.lends_feed) return true;
     const region::ResetCause cause = page.reset;
     const Actor server = region::decode_feed_cursor(page.cursor)->node;
     const crdt::DotSet& done = before.done;
@@ -354,6 +357,7 @@ class FeedStory {
 void plan_feed_story(Plan& plan) {
   Prng dice(plan.seed ^ 0x7472696d);
   plan.world.feed_bytes_max = dice.chance(1, 4) ? 512U << dice.below(4) : kAmpleFeedBytes;
+  plan.world.lends_feed = dice.chance(1, 4);
 }
 
 std::function<std::vector<Verdict>()> begin_feed_story(World& world, const Plan& plan, const Faults& faults) {

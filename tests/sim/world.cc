@@ -53,7 +53,7 @@ topology::Topology make_topology(const WorldOptions& options) {
   out.strict_disks = options.strict_disks;
   out.databases = options.databases;
   if (options.feed_bytes_max > 0) {
-    out.feed_hours = 1;
+    out.feed_hours = options.lends_feed ? 0 : 1;
     out.feed_bytes_max = options.feed_bytes_max;
   }
   const uint32_t stride = options.nodes < 10 ? 10 : 100;

@@ -57,6 +57,7 @@ struct WorldOptions {
   std::optional<bool> are_loops_idle;  // If this is empty, each process draws whether it is idle or busy.
   bool has_cluster_ports = false;
   uint64_t feed_bytes_max = 0;  // If this is 0, the change feed is off.
+  bool lends_feed = false;      // The feed is off all the same, and its readers borrow the index.
   std::vector<topology::DatabaseSettings> databases = {};
   DiskOptions disk;
   NetworkOptions network;  // distances are drawn from the seed where there are none

@@ -39,7 +39,7 @@ class CommitStory {
               fault.a < world.machines() && dice_.chance(3, 4) ? world.region_of(fault.a) : any_region());
     for (const PlannedFault& fault : plan.faults)
       if (fault.kind == FaultKind::give_up_region) prepare_for_loss(fault.a, fault.at);
-    if (plan.world.feed_bytes_max > 0 && has_right_clocks(plan))
+    if (plan.world.feed_bytes_max > 0 && !plan.world.lends_feed && has_right_clocks(plan))
       world.at(kPlanBegins, [this, at = any_region()] {
         cuts_.emplace(world_, at, kPrefix, plan_.ends, std::bind_front(&CommitStory::judge_cut, this, at));
       });
