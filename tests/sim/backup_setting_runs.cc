@@ -189,7 +189,8 @@ void setting_changes_during_faults(uint64_t seed) {
     s.set(asked, location);
     s.pass(2);
     s.world.join(asked, deaf, false);
-    s.dice.chance(1, 2) && victim != asked ? s.world.wipe(victim) : s.world.kill(victim, true);
+    s.world.kill(victim, true);
+    if (s.dice.chance(1, 2) && victim != asked) s.world.wipe(victim);
     s.world.start(victim);
     s.pass(10);
   }

@@ -583,7 +583,7 @@ Result<Response> page_of_changes(const NodeState& node, Partition& partition, co
   if (!cursor) return cursor.error();
   if (const Status whole = check_has_all_keys(node, partition); !whole) return whole.error();
   if (const Status still = check_is_not_merging(partition); !still) return still.error();
-  if (!has_feed && !canary("feed_index_not_lent")) partition.changes.lend(node.now.monotonic);
+  if (!has_feed) partition.changes.lend(node.now.monotonic);
   query->page_size = grown_page_size(query->page_size, *cursor, partition.data().clock());
   partition.tell_time();  // Readers need the present time even if no key of the partition expires.
   Result<ChangePage> page = read_changes(node, partition, *query, std::move(*cursor), request.key);
