@@ -28,8 +28,8 @@ class FeedStory {
       add_reader(PartitionId{static_cast<uint16_t>(dice_.below(plan.world.partitions))}, !moves);
       return;
     }
-    for (uint16_t p = 0; p < plan.world.partitions; ++p)
-      for (const bool moves : {false, true}) add_reader(PartitionId{p}, moves);
+    for (uint32_t p = 0; p < plan.world.partitions; ++p)
+      for (const bool moves : {false, true}) add_reader(PartitionId{static_cast<uint16_t>(p)}, moves);
   }
 
   std::vector<Verdict> finish() {
