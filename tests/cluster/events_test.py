@@ -103,7 +103,8 @@ class WithUsers(ClusterTest):
         self.atoll("ops", "import", str(exported))
         self.assertLessEqual({"backup", "export", "restore", "import"},
                              {event["kind"] for event in self.events("--user", "ops")})
-        self.assertCountEqual(texts(self.events("--kind", "bulk", "--user", "ops")), ["dumps keys", "loads keys"])
+        self.assertCountEqual(texts(self.events("--kind", "bulk", "--user", "ops")),
+                              ["dumps keys", "reads the change feed", "loads keys"])
         self.assertEqual({event["key"] for event in self.events("--user", "shop")}, {"shop:private"})
         self.atoll("shop", "export", "--prefix", "shop:other")
         self.assertNotEqual(self.events("--user", "shop", "--kind", "bulk")[-1]["key"], "shop:private")
