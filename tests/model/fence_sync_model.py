@@ -71,7 +71,7 @@ def moves(s: State, scenario: str, mutation: str) -> Iterator[Tuple[str, State]]
     for dot in SEEN:
         if dot == LATER and not s.has_passed:
             continue
-        if scenario != "empty disk" or dot >= REFILL:
+        if scenario != "empty disk" or dot >= REFILL or mutation == "an empty replica gets old updates":
             yield f"{dot} at the receiver", s._replace(receiver=own.apply(dot, mutation))
         if s.phase != "joined":
             yield f"{dot} at the sender", s._replace(sender=sent.apply(dot, mutation))
@@ -83,6 +83,7 @@ def moves(s: State, scenario: str, mutation: str) -> Iterator[Tuple[str, State]]
             forgetful = one._replace(holds_fence=False)
             yield f"the {name} forgets", s._replace(sender=forgetful) if one is sent else s._replace(receiver=forgetful)
     if s.phase == "before":
+        require(own.clock != set(SEEN) or own.live == {REFILL, LATER}, "wrong rows without a sync")
         yield "begin", s._replace(phase="scanning", scan=sent.clock)
     elif s.phase == "scanning" and len(own.arrived) < len(ROWS):
         yield "a chunk", s._replace(receiver=own.receive(sent, s.scan, mutation))
@@ -109,5 +110,6 @@ if __name__ == "__main__":
         "a horizon awaits no concurrent write": "running replicas",
         "a horizon ignores hints": "running replicas",
         "early writes are not noted": "empty disk",
+        "an empty replica gets old updates": "empty disk",
         "merged ranges lack the scan's fences": "empty disk",
     }))

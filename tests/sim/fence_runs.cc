@@ -200,6 +200,24 @@ void fences_await_excluded_node(uint64_t seed) {
   s.expect_lasting("EXISTS k", "0");
 }
 
+// The second region is cut off, so the backlog keeps all updates, as it does after a restart.
+void new_replica_gets_rows(uint64_t seed) {
+  WorldOptions options = FenceStage::with_fences(seed, 2, 3, 0);
+  options.nodes = 4;
+  FenceStage s(options);
+  s.cut();
+  const uint32_t coordinator = s.set(0, "k", "old");
+  s.run(0, "DEL k\nSADD k new");
+  s.world.kill(coordinator, false);
+  s.world.run_for(Duration::seconds(3));
+  expect(s.world.set_out({{s.world.node(coordinator), true}}, seed), "the node stays in the ring");
+  s.world.run_for(Duration::seconds(20));
+  expect(!s.world.facts().brought_by_syncs(0, PartitionId{0}).empty(),
+         "a new replica has got old fences as updates");
+  s.heal();
+  s.expect_everywhere("SMEMBERS k", "new");
+}
+
 // The second region is down, so that no removal of a fence can make up for a faulty sync.
 void check_sync(const WorldOptions& options) {
   FenceStage s(options);
@@ -603,6 +621,7 @@ constexpr std::array kFenceRuns{
     FenceRun{"fences: failover", fences_after_failover},
     FenceRun{"fences: weak writes", fences_of_weak_writes},
     FenceRun{"fences: excluded node", fences_await_excluded_node},
+    FenceRun{"fences: new replica", new_replica_gets_rows},
     FenceRun{"fences: sync", fences_in_sync},
     FenceRun{"fences: hidden bitmap", hidden_bitmap_is_collected},
     FenceRun{"fences: new bitmap", bitmap_behind_fence},

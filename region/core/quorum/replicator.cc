@@ -116,10 +116,18 @@ void Replicator::limit_catch_up(Follower& follower, const Peer& peer) const {
       std::max(kCatchUpWindowBytes / peer.lagging_partitions, kCatchUpShareBytesMin));
 }
 
+// After a restart, the backlog may again have the whole history, including fences that later writers had
+// forgotten. Such updates merge correctly only in their original order, so an empty replica gets a sync (rule
+// 107).
+bool Replicator::needs_rows(const Follower& follower) const {
+  return began_with_fences_ && follower.stream.acked().empty() && !canary("forgotten_fence_replayed") &&
+         term_.partition.backlog.can_deliver(term_.partition.data().clock());
+}
+
 void Replicator::pump(Follower& follower, Newest* newest) {
   ensure(term_.active, "only an active coordinator sends updates");
   const Peer* peer = term_.node.peers.find(follower.node);
-  if (peer == nullptr || !peer->up) return;
+  if (peer == nullptr || !peer->up || needs_rows(follower)) return;
   Backlog& backlog = term_.partition.backlog;
   if (follower.gap != Follower::Gap::none ||
       follower.stream.behind(backlog) > term_.node.clears.replayed_into_gap_max)
@@ -186,7 +194,8 @@ void Replicator::ask_for_sync(Follower& follower) {
   const crdt::DotSet& all = term_.partition.data().clock();
   if (canary("replica_not_exchanged") || follower.stream.acked().covers(all)) return;
   follower.exchange_asked = term_.now();
-  if (term_.partition.backlog.can_deliver(crdt::minus(all, follower.stream.acked()))) return;
+  if (term_.partition.backlog.can_deliver(crdt::minus(all, follower.stream.acked())) && !needs_rows(follower))
+    return;
   term_.work.out.send(follower.node, NeedExchange{term_.partition.id, term_.epoch});
   // A follower that keeps up with the stream is in a gap, too, once its sync proves to be long.
   const auto& holds = term_.work.sync_holds.all();

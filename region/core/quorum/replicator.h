@@ -25,7 +25,8 @@ struct SetHints {
 
 class Replicator {
  public:
-  explicit Replicator(Term& term) : term_(term), lane_(term) {}
+  explicit Replicator(Term& term)
+      : term_(term), lane_(term), began_with_fences_(!term.partition.data().fences().empty()) {}
 
   StreamLane& lane() { return lane_; }
   const StreamLane& lane() const { return lane_; }
@@ -54,11 +55,13 @@ class Replicator {
   const Dot* pass_turn(const Follower& follower);
   void limit_catch_up(Follower& follower, const Peer& peer) const;
   void send(NodeNumber to, uint64_t number, Newest& newest);
+  bool needs_rows(const Follower& follower) const;
   void ask_for_sync(Follower& follower);
   crdt::DotSet recount_arrivals();
 
   Term& term_;
   StreamLane lane_;
+  const bool began_with_fences_;
   bool may_have_arrivals_ = true;    // If false, no update of another region is uncommitted, except in bulk.
   std::vector<uint64_t> sequences_;  // pump() reuses the capacity of this vector.
 };
