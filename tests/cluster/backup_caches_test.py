@@ -52,6 +52,20 @@ class Caches(CacheTest):
         self.back_up("--database", 1)
         self.assertEqual(self.saved(), {PAGE})
 
+    def test_a_backup_holds_a_volatile_cache(self):
+        self.begin_shop()
+        self.set_database(1, "--cache", "2MiB", "--evict", "volatile", "-y")
+        self.follow()
+        self.assertEqual(self.saved(), SAVED | {PAGE})
+        write(self.cluster, [("SELECT", 1), ("SADD", "tags", "page")])
+        self.assert_follows()
+
+    def test_a_backup_warns_if_only_a_cache_has_keys(self):
+        self.begin_shop(feed_hours=0)
+        self.assertNotIn("no keys", self.atoll(self.cluster, "backup", "--to", self.folder)[1])
+        write(self.cluster, [("DEL", "order"), ("SELECT", 2), ("DEL", "session")])
+        self.assertRegex(self.atoll(self.cluster, "backup", "--to", self.folder)[1], "has no keys.*--caches")
+
     def test_delete_spares_a_database_that_the_backup_has_left_out(self):
         self.begin_shop(feed_hours=0)
         self.back_up()

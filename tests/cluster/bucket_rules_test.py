@@ -2,6 +2,7 @@
 """Backups in buckets that have locks, versions, archives and policies."""
 
 import os
+import struct
 import time
 
 from backups import write
@@ -159,6 +160,19 @@ class Rules(StoreTest):
             self.store.items[name].storage = "GLACIER"
         self.back_up("--full", "--keep", f"{int(time.time() - began) - 1}s", "--yes")
         self.assertLessEqual(set(needed), set(self.store.names()))
+
+    def test_an_unreadable_chain_does_not_make_the_retention_doubtful(self):
+        local, shift = self.home / "local", self.home / "shift"
+        for days in (90, 20, 1):
+            shift.write_bytes(struct.pack("q", -days * DAY))
+            self.run_atoll("backup", "--to", local, "--full", LD_PRELOAD=os.path.abspath(os.environ["SHIFTED_CLOCK"]),
+                           ATOLL_CLOCK_SHIFT=shift)
+        for file in local.glob("*.zst"):
+            self.store.add("shop/" + file.name, file.read_bytes())
+        unreadable, _, recent = self.store.names("-full")
+        self.refuse("GET", unreadable)
+        self.assertNotIn("nothing was removed", self.back_up("--full", "--keep", "14d"))
+        self.assertEqual(self.store.names("-full")[:-1], [unreadable, recent])
 
     def test_an_unreadable_backup_harms_only_its_own_chain(self):
         old = self.old_backups(3)

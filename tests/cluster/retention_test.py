@@ -65,6 +65,30 @@ class Retention(FollowerTest):
         self.assertIn("nothing was removed", self.back_up_earlier(0, "--full", "--keep", "6m"))
         self.assertEqual(self.count(), 4)
 
+    def test_a_chain_of_forty_hours_is_not_removed_for_a_few_minutes(self):
+        for name, earlier in (("no retention", []), ("longer retention", ["--keep", "6mo"])):
+            self.folder = Path(self.cluster.root, name)
+            self.back_up_earlier(40 * HOUR, *earlier)
+            self.back_up_earlier(HOUR, "--keep", "6m")
+            self.assertIn("nothing was removed", self.back_up_earlier(0, "--full", "--keep", "6m"))
+            self.assertEqual(self.count(), 3)
+
+    def test_weekly_full_backups_with_a_retention_of_an_hour_replace_each_other(self):
+        for days in (28, 21, 14, 7):
+            self.assertEqual(self.back_up_earlier(days * DAY, "--full", "--keep", "1h"), "")
+            self.assertEqual(self.count(), 1)
+        marker = next(self.folder.glob(".newest-*"))
+        marker.write_text(marker.read_text().replace('{"keep_ms":3600000}\n', ""))  # as in version 0.7
+        self.assertEqual(self.back_up_earlier(0, "--full", "--keep", "1h"), "")
+        self.assertEqual(self.count(), 1)
+
+    def test_a_confirmed_retention_is_remembered_across_a_backup_without_keep(self):
+        self.back_up_earlier(30 * DAY)
+        self.back_up_earlier(20 * DAY, "--keep", "1h", "--yes")
+        self.back_up_earlier(10 * DAY, "--full")
+        self.assertEqual(self.back_up_earlier(0, "--full", "--keep", "1h"), "")
+        self.assertEqual(self.count(), 1)
+
     def test_a_short_retention_that_is_at_work_goes_on(self):
         for days in (3, 2, 1, 0):
             self.assertEqual(self.back_up_earlier(days * DAY, "--full", "--keep", "1s"), "")

@@ -105,6 +105,55 @@ class Snapshots(SnapshotTest):
         self.assertIn("is no snapshot", self.atoll(self.cluster, "restore", file, "--dry-run")[1])
         self.assertEqual(len(self.export("--from", file)), len(BALLAST))
 
+    def small_disk(self, size):
+        folder = Path(self.cluster.root, f"disk of {size}")
+        folder.mkdir()
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", folder]).returncode != 0:
+            self.skipTest("cannot mount a small tmpfs")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", folder], check=True)
+        return folder
+
+    def write_noise(self):
+        """Returns the size of a full backup."""
+        self.begin(feed_hours=0)
+        write(self.cluster, [("SET", f"noise:{n}", os.urandom(5000)) for n in range(1500)])
+        return self.back_up()["file_bytes"]
+
+    def pipe_with_little_room(self, room):
+        """Returns the warnings, and the number of saved keys."""
+        variables = {**os.environ, "TMPDIR": str(self.small_disk(room))}
+        saved, warned = self.atoll(self.cluster, "backup", "--to", "-", env=variables)
+        file = Path(self.cluster.root, "piped.zst")
+        file.write_bytes(saved)
+        return warned, len(self.export("--from", file))
+
+    def test_the_copy_of_the_keys_takes_at_most_half_of_the_free_space(self):
+        size = self.write_noise()
+        warned, keys = self.pipe_with_little_room(size * 3 // 2)
+        self.assertRegex(warned, "cannot take a snapshot: .*half of the free space")
+        self.assertEqual(keys, 1500)
+        self.assertNotIn("snapshot", self.pipe_with_little_room(size * 5 // 2)[0])
+
+    def test_a_backup_is_taken_if_a_partition_does_not_fit_beside_the_copy_of_the_keys(self):
+        size = self.write_noise()
+        # The compressible group lies behind most of the noise.
+        tag = max("abcdefgh", key=lambda tag: write(self.cluster, [("CLUSTER", "KEYSLOT", tag)])[0])
+        write(self.cluster, [("SET", f"{{{tag}}}{n}", "x" * 10_000) for n in range(2000)])
+        warned, keys = self.pipe_with_little_room(20_000_000 + size // 2)
+        self.assertRegex(warned, "cannot take a snapshot: .*No space left")
+        self.assertEqual(keys, 3500)
+
+    def test_a_backup_is_taken_in_a_folder_without_room_for_two_copies_of_the_keys(self):
+        size = self.write_noise()
+        secret = Path(self.cluster.root, "secret")
+        public = self.cluster.run("backup", "keygen", str(secret)).stdout.strip()
+        # The index makes an encrypted backup a little larger than the temporary copy.
+        for room, reason in ((size * 3 // 2, "half of the free space"), (size * 2 + 12_000, "No space left")):
+            folder = self.small_disk(room)
+            warned = self.atoll(self.cluster, "backup", "--to", folder, "--encrypt-to", public)[1]
+            self.assertRegex(warned, "cannot take a snapshot: .*" + reason)
+            self.assertEqual(len(self.export("--from", folder, "--decrypt-with", secret)), 1500)
+
     @long_only
     def test_a_slow_backup_keeps_the_change_index_and_the_nodes_drop_it_afterwards(self):
         self.begin(feed_hours=0)

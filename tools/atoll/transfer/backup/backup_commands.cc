@@ -74,7 +74,7 @@ void add_encrypt_to(BackupCommand& parent) {
 // `atoll backup` and `atoll backup start` share these options.
 void add_content_options(BackupCommand& command) {
   backup::Arguments& arguments = command.arguments();
-  command.app.add_flag("--caches", arguments.with_caches, "Include the databases that are caches");
+  command.app.add_flag("--caches", arguments.with_caches, "Include the caches that may evict any key");
   command.add_span("--keep", arguments.keep_ms,
                    "Remove backups that are older than this, such as 14d, unless a newer backup needs them");
   command.app.add_flag("-y,--yes", arguments.yes, "Do not ask before --keep removes most of the backups");

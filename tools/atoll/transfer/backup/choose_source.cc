@@ -22,7 +22,7 @@ Result<std::optional<uint64_t>> choose_latest_time(const Arguments& arguments) {
   const auto paths = folder ? page_files_in(arguments.path) : folder.error();
   if (!paths) return paths.error();
   if (Status usable = folder->check(); !usable) return usable.error();
-  for (const Error& lost : find_lost_files(*folder)) arguments.warn(lost.message);
+  for (const Error& lost : check_marker(*folder).lost) arguments.warn(lost.message);
   const Timeline timeline = latest_timeline(*folder, *paths, Timeline::Reading::heads);
   Status intact = timeline.ends_with_problem() ? timeline.problems().back() : ok();
   if (!intact && intact.error().code != Errc::corrupt) return intact.error();
@@ -86,6 +86,9 @@ void describe_content(JsonObject& object, const Header& header) {
 void warn_of_content(const Arguments& arguments, const std::string& name, const Envelope& backup) {
   if (backup.summary.keys == uint64_t{0} && !backup.header.selection.is_everything())
     arguments.warn(name + " is empty, because the cluster had none of " + backup.header.selection.text());
+  if (backup.summary.keys == uint64_t{0} && backup.header.left_out.any())
+    arguments.warn(name + " has no keys, and has left out " + caches_text(backup.header.left_out) +
+                   "; `atoll backup --caches` includes caches");
   if (backup.header.is_torn) arguments.warn(name + " is no snapshot, so it can hold a part of a transaction");
   for (const auto& [other, from_ms] : backup.header.lacks)
     arguments.warn(name + " may lack the writes of region " + printable(other) + " since " +

@@ -29,7 +29,9 @@ uint64_t weight_of_step(const region::FeedStep& step) {
 }  // namespace
 
 DatabaseSet left_out_caches(const Arguments& arguments, const Cluster& cluster) {
-  const DatabaseSet caches = cluster.topology().cache_databases();
+  DatabaseSet caches = cluster.topology().cache_databases();
+  for (const topology::DatabaseSettings& database : cluster.topology().databases)
+    if (database.evicts_volatile) caches.reset(database.number);
   return arguments.with_caches || arguments.selection.database || caches.all() ? DatabaseSet() : caches;
 }
 

@@ -13,6 +13,7 @@
 namespace atolldb::tools::backup {
 
 // Returns the databases that a backup leaves out. An operator asks for caches with --caches or --database.
+// A volatile cache is never left out, because its keys without a TTL are permanent data.
 DatabaseSet left_out_caches(const Arguments& arguments, const Cluster& cluster);
 
 region::ReaderOptions feed_options_of(const Arguments& arguments, const Cluster& cluster);

@@ -260,7 +260,7 @@ Status run_list(const Arguments& arguments) {
   const NewestMark recorded = NewestMark::read(arguments.path);
   auto folder = Folder::read(arguments.path);
   if (!folder) return folder.error();
-  for (const Error& lost : find_lost_files(*folder)) arguments.warn(lost.message);
+  for (const Error& lost : check_marker(*folder).lost) arguments.warn(lost.message);
   if (!arguments.quick) folder->check_checksums();
   const std::vector<Status> links = links_of(*folder);
   if (!arguments.json) print_table(*folder, links);
@@ -289,7 +289,7 @@ Status run_verify(const Arguments& arguments) {
   Problems problems(arguments);
   problems.note(folder->check());
   problems.note(folder->check_newest());
-  for (const Error& lost : find_lost_files(*folder)) problems.note(lost);
+  for (const Error& lost : check_marker(*folder).lost) problems.note(lost);
   Status of_chain = ok();
   for (size_t i = 0; i < folder->entries().size(); ++i) {
     const Folder::Entry& entry = folder->entries()[i];

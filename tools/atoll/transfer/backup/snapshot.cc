@@ -27,7 +27,11 @@ class SnapshotReader {
 
   Result<Snapshot> read() {
     auto dumped = read_dump();
-    if (!dumped) return spooled_ ? dumped.error() : Result<Snapshot>(no_snapshot(spooled_.error().message));
+    if (!dumped) {
+      // The dump's own temporary file may fit once the copy of the keys is gone.
+      if (spooled_ && dumped.error().code != Errc::full) return dumped.error();
+      return no_snapshot(dumped.error().message);
+    }
     Snapshot snapshot{std::nullopt, {dumped->envelope().summary.token}};
     Chain& keys = snapshot.keys.emplace();
     keys.append(std::move(*dumped));
@@ -43,6 +47,7 @@ class SnapshotReader {
   Result<BackupFile> read_dump() {
     auto file = File::temporary(spool_folder_of(arguments_));
     if (!file) return (spooled_ = file.error()).error();
+    file->limit_to_half_of_free_space();  // A node may keep its data on the same disk.
     BackupWriter writer(*file, {}, {}, nullptr, {});
     auto token = dump_for_backup(
         arguments_, cluster_, [&](Line&& line) { return spooled_ = writer.add(line); },

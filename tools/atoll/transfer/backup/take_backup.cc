@@ -54,17 +54,13 @@ void note_if_torn(const Arguments& arguments, const ChangesRead& state, Header& 
   if (header.is_torn) arguments.warn("cannot take a snapshot: " + state.torn_because);
 }
 
-Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
-                            const Chain* parent) {
-  auto encryption = encryption_of_dump(arguments, cluster, header, parent);
-  if (!encryption) return encryption.error();
-  // The feed of nodes without the exact form lacks values that their dumps have.
-  auto snapshot = header.is_exact ? take_snapshot(arguments, cluster) : Snapshot();
-  if (!snapshot) return snapshot.error();
-  note_if_torn(arguments, snapshot->state, header);
+// Reads the keys from the cluster if the snapshot has none.
+Result<Envelope> write_keys(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
+                            const Chain* parent, Encryption encryption, Snapshot snapshot) {
+  note_if_torn(arguments, snapshot.state, header);
   BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), parent,
-                      arguments.path == "-" ? "" : arguments.path, std::move(*encryption));
-  const std::optional<Chain>& keys = snapshot->keys;
+                      arguments.path == "-" ? "" : arguments.path, std::move(encryption));
+  const std::optional<Chain>& keys = snapshot.keys;
   if (!keys) {
     auto token = dump_for_backup(arguments, cluster, [&writer](Line&& line) { return writer.add(line); });
     return token ? writer.finish(wall_now_ms(), std::move(*token)) : token.error();
@@ -78,7 +74,24 @@ Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, 
     if (Status added = writer.add_key(cursor); !added) return added.error();
   }
   meter.finish();
-  return writer.finish(snapshot->state.ended_ms, std::move(snapshot->state.token));
+  return writer.finish(snapshot.state.ended_ms, std::move(snapshot.state.token));
+}
+
+Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
+                            const Chain* parent) {
+  auto encryption = encryption_of_dump(arguments, cluster, header, parent);
+  if (!encryption) return encryption.error();
+  // The feed of nodes without the exact form lacks values that their dumps have.
+  auto snapshot = header.is_exact ? take_snapshot(arguments, cluster) : Snapshot();
+  if (!snapshot) return snapshot.error();
+  if (snapshot->keys && arguments.path != "-" && !is_in_bucket(arguments.path)) {
+    // The backup shares its disk with the snapshot's temporary files, and may fit only without them.
+    auto written = write_keys(arguments, cluster, out, header, parent, *encryption, std::move(*snapshot));
+    if (written || written.error().code != Errc::full || !out.truncate()) return written;
+    *snapshot = Snapshot{std::nullopt, {.torn_because = written.error().message}};
+  }
+  return write_keys(arguments, cluster, out, std::move(header), parent, std::move(*encryption),
+                    std::move(*snapshot));
 }
 
 // Fails with Errc::not_found before it writes anything if the feed cannot serve.
@@ -212,7 +225,8 @@ void print_backup(std::ostream& out, const Arguments& arguments, const std::stri
 }
 
 // A file must be old by the cluster's clock too, so that one wrong clock cannot remove it too early.
-void remove_old_files(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer) {
+void remove_old_files(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer,
+                      uint64_t& accepted_keep_ms) {
   constexpr uint64_t kAheadMsMax = 60'000;
   const auto time = cluster.ask_time();
   if (!time) return arguments.warn("removed no old backups, because " + time.error().message);
@@ -223,7 +237,7 @@ void remove_old_files(const Arguments& arguments, const Cluster& cluster, Folder
                    " ahead of the cluster's, so --keep uses the cluster's clock; run NTP on all machines");
     trusted_ms = time->real_ms;
   }
-  if (!may_apply_retention(arguments, writer.folder(), trusted_ms)) return;
+  if (!may_apply_retention(arguments, writer.folder(), trusted_ms, accepted_keep_ms)) return;
   const auto keep_from_ms =
       remove_pages_before(writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms,
                           arguments.follow, [&arguments](const std::string& text) { arguments.warn(text); });
@@ -282,7 +296,8 @@ Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cl
   if (!arguments.recipients.empty())
     if (Status barred = writer.bar_older_versions(); !barred) return barred.error();
   for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
-  for (const Error& lost : find_lost_files(writer.folder())) arguments.warn(lost.message);
+  MarkerCheck marker = check_marker(writer.folder());
+  for (const Error& lost : marker.lost) arguments.warn(lost.message);
   auto added = writer.add([&](File& file) -> Result<Envelope> {
     auto header = header_with_settings(arguments, cluster);
     if (!header) return header.error();
@@ -295,10 +310,11 @@ Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cl
                 added ? added->envelope : added.error());
   if (!added) return {added.error().code, added.error().message + "; no backup was written"};
   print_backup(std::cout, arguments, added->path, *added->envelope);
-  if (arguments.keep_ms > 0) remove_old_files(arguments, cluster, writer);
+  if (arguments.keep_ms > 0) remove_old_files(arguments, cluster, writer, marker.keep_ms);
   if (const auto pages = page_files_in(arguments.path); pages && pages->empty())
     NewestMark::forget(arguments.path);
-  if (const Status recorded = record_files(writer); !recorded) arguments.warn(recorded.error().message);
+  if (const Status recorded = record_files(writer, marker.keep_ms); !recorded)
+    arguments.warn(recorded.error().message);
   if (!arguments.follow)
     if (const Status merged = merge_page_parts(arguments.path, UINT64_MAX, wall_now_ms()); !merged)
       arguments.warn(merged.error().message);

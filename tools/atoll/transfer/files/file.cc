@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include <cerrno>
 #include <cstdio>
@@ -30,6 +31,12 @@ bool may_repeat_call(int fd, short event) {
 
 std::string path_of_descriptor(const Descriptor& file) {
   return "/proc/self/fd/" + std::to_string(file.get());
+}
+
+// Some network file systems report no size, and are taken to have room.
+bool has_free_bytes(const Descriptor& file, uint64_t bytes) {
+  struct statvfs disk {};
+  return ::fstatvfs(file.get(), &disk) != 0 || disk.f_blocks == 0 || disk.f_bavail * disk.f_frsize >= bytes;
 }
 
 Status visit_records(BytesView block, const std::function<Status(BytesView)>& visit) {
@@ -179,6 +186,8 @@ Status File::write(BytesView bytes) {
     size_ += bytes.size();
     return upload().write(bytes);
   }
+  if (is_limited_ && !has_free_bytes(descriptor_, size_ + 2 * bytes.size()))
+    return {Errc::full, name_ + " would take more than half of the free space"};
   Bytes encrypted;
   if (cipher_) {
     cipher_->apply(size_, encrypted.assign(bytes));
@@ -191,6 +200,13 @@ Status File::write(BytesView bytes) {
     bytes.remove_prefix(static_cast<size_t>(written));
     size_ += static_cast<uint64_t>(written);
   }
+  return ok();
+}
+
+Status File::truncate() {
+  if (::ftruncate(descriptor_.get(), 0) != 0 || ::lseek(descriptor_.get(), 0, SEEK_SET) != 0)
+    return system_error("truncate", name_);
+  size_ = written_back_ = 0;
   return ok();
 }
 

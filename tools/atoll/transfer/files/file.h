@@ -46,6 +46,10 @@ class File {
   // Replaces the content of `out` with exactly `bytes` bytes.
   Status read(uint64_t offset, size_t bytes, Bytes& out) const;
   Status write(BytesView bytes);
+  // Makes write() fail with Errc::full if the file would outgrow the space that remains free on its disk.
+  void limit_to_half_of_free_space() { is_limited_ = true; }
+  // Empties a local draft.
+  Status truncate();
   // Starts writing back what was written so far, and does not wait. Otherwise sync() would write everything
   // at once, and stall the log of a node on the same disk.
   void start_write_back();
@@ -63,6 +67,7 @@ class File {
   Descriptor descriptor_;
   std::string name_;
   uint64_t size_ = 0, written_back_ = 0, expected_bytes_ = 0;
+  bool is_limited_ = false;
   std::optional<ScratchCipher> cipher_;  // Only a temporary file has it.
   // Without a descriptor, one of these two members does the work.
   Read read_;

@@ -57,7 +57,7 @@ bool are_pruned(const Folder& folder, const std::vector<std::filesystem::path>& 
 
 }  // namespace
 
-Status record_files(const FolderWriter& writer) {
+Status record_files(const FolderWriter& writer, uint64_t keep_ms) {
   const auto folder = Folder::read(writer.folder().path());
   const auto sizes = folder ? sizes_of_files(*folder) : folder.error();
   if (!sizes) return sizes.error();
@@ -66,18 +66,24 @@ Status record_files(const FolderWriter& writer) {
     JsonObject(text).bytes("file", name).number("bytes", bytes).close();
     text += '\n';
   }
+  if (keep_ms > 0) {
+    JsonObject(text).number("keep_ms", keep_ms).close();
+    text += '\n';
+  }
   return writer.mark_newest(text + envelope_list_of(*folder));
 }
 
-std::vector<Error> find_lost_files(const Folder& folder) {
+MarkerCheck check_marker(const Folder& folder) {
   const auto record = read_record(folder.newest_marker());
   const auto sizes = record ? sizes_of_files(folder) : record.error();
-  if (!sizes) return {sizes.error()};
+  if (!sizes) return {.lost = {sizes.error()}};
+  uint64_t keep_ms = 0;
   std::vector<Error> lost;
   std::vector<std::filesystem::path> missing;
   std::istringstream list(*record);
   for (std::string line; std::getline(list, line);) {
     JsonMembers members(line);
+    if (line.starts_with(R"({"keep_ms":)")) keep_ms = members.number("keep_ms");
     const std::string name = members.text("file"), path = path_in(folder.path(), name);
     const uint64_t expected = members.number("bytes");
     const bool is_missing = !sizes->contains(name);
@@ -87,7 +93,7 @@ std::vector<Error> find_lost_files(const Folder& folder) {
                                          " (recorded by " + folder.newest_marker() + ")"});
   }
   if (missing.size() == lost.size() && are_pruned(folder, missing)) lost.clear();
-  return lost;
+  return {std::move(lost), keep_ms};
 }
 
 Status remove_unused_page_file(const FolderWriter& writer) {

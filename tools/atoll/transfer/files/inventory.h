@@ -11,11 +11,16 @@
 
 namespace atolldb::tools::backup {
 
-// Lists the folder's files in the marker of the backup that the writer has added.
-Status record_files(const FolderWriter& writer);
-// Returns an error for each listed file that is missing or has become shorter. The removal of the oldest
-// whole chains is no error.
-std::vector<Error> find_lost_files(const Folder& folder);
+// Lists the folder's files and its accepted retention in the marker of the backup that the writer has added.
+Status record_files(const FolderWriter& writer, uint64_t keep_ms);
+
+struct MarkerCheck {
+  // Has an error for each listed file that is missing or has become shorter. The removal of the oldest
+  // whole chains is no error.
+  std::vector<Error> lost;
+  uint64_t keep_ms = 0;  // The last accepted --keep, or 0 if the marker has none.
+};
+MarkerCheck check_marker(const Folder& folder);
 
 // Removes the newest page file if its follower has ended before its first backup.
 Status remove_unused_page_file(const FolderWriter& writer);
