@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Every backup is a snapshot of one moment in its region, with or without the change feed."""
 
+import binascii
 import json
 import os
 import random
@@ -137,7 +138,7 @@ class Snapshots(SnapshotTest):
     def test_a_backup_is_taken_if_a_partition_does_not_fit_beside_the_copy_of_the_keys(self):
         size = self.write_noise()
         # The compressible group lies behind most of the noise.
-        tag = max("abcdefgh", key=lambda tag: write(self.cluster, [("CLUSTER", "KEYSLOT", tag)])[0])
+        tag = max("abcdefgh", key=lambda tag: binascii.crc_hqx(tag.encode(), 0) % 16384)
         write(self.cluster, [("SET", f"{{{tag}}}{n}", "x" * 10_000) for n in range(2000)])
         warned, keys = self.pipe_with_little_room(20_000_000 + size // 2)
         self.assertRegex(warned, "cannot take a snapshot: .*No space left")
