@@ -204,13 +204,16 @@ void fences_await_excluded_node(uint64_t seed) {
 void new_replica_gets_rows(uint64_t seed) {
   WorldOptions options = FenceStage::with_fences(seed, 2, 3, 0);
   options.nodes = 4;
+  options.keep_facts = true;
   FenceStage s(options);
   s.cut();
   const uint32_t coordinator = s.set(0, "k", "old");
   s.run(0, "DEL k\nSADD k new");
+  s.world.run_for(Duration::seconds(1));
   s.world.kill(coordinator, false);
   s.world.run_for(Duration::seconds(3));
   expect(s.world.set_out({{s.world.node(coordinator), true}}, seed), "the node stays in the ring");
+  s.world.apply_again();
   s.world.run_for(Duration::seconds(20));
   expect(!s.world.facts().brought_by_syncs(0, PartitionId{0}).empty(),
          "a new replica has got old fences as updates");
