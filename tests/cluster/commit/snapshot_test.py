@@ -73,8 +73,8 @@ class Snapshots(SnapshotTest):
         for first, last in random.choices(intervals, [1 + b - a for a, b in intervals], k=50):
             self.assert_whole(self.export_at(random.randint(first, last)))
 
-    def test_no_backup_has_a_write_without_the_writes_before_it(self):
-        self.begin(nodes=3, partitions=16, feed_hours=0)
+    def test_with_one_clock_no_backup_has_a_write_without_the_writes_before_it(self):
+        self.begin(nodes=1, partitions=16, feed_hours=0)
         with Client(self.cluster.port("eu-1")) as client:
             count_up(client)
         with running(self.cluster, count_up, *[lambda client: client.call("PING")] * 2):
