@@ -12,6 +12,7 @@
 #include "region/io/daemon_state.h"
 #include "region/io/os/clock.h"
 #include "region/io/os/large_pages.h"
+#include "topology/copies/stamped_file.h"
 #include "topology/site_distance.h"
 
 namespace atolldb::region {
