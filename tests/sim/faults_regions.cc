@@ -30,6 +30,16 @@ void expect_refusal(World& world, uint32_t machine, std::optional<std::string>& 
           wrong = world.name(machine) + " serves a client although its region is arriving or closed";
       });
 }
+// Returns whether W replicas in each of `rings` have the update in their synced logs.
+bool is_settled(World& world, const Update& update, const std::vector<region::RingMembers>& rings) {
+  const auto has = [&](NodeNumber node) {
+    return world.facts().synced(world.machine(node), update.partition).contains(update.dot);
+  };
+  return std::ranges::all_of(rings, [&](const region::RingMembers& ring) {
+    return std::ranges::count_if(ring.nodes, has) >= ring.w;
+  });
+}
+
 }  // namespace
 
 bool Faults::serves_clients(uint32_t region) const {
@@ -72,10 +82,13 @@ bool Faults::admit(uint32_t region, const topology::Topology& file, uint64_t dic
 bool Faults::begin_arrival(const topology::Topology& file, uint64_t dice) {
   if (awaits_lost_region() || !world_.apply(file, dice)) return false;
   answered_before_arrival_.clear();
-  // A weak write that is not committed may reach the new region at any later time.
-  for (const Update& update : world_.facts().updates())
-    if (update.op >= 0 && update.held.size() >= world_.least_w())
+  // A weak write that is not committed may reach the new region at any later time. The copy on a stand-in
+  // does not commit a write, and neither does the smaller quorum of another region.
+  for (const Update& update : world_.facts().updates()) {
+    if (update.op < 0 || update.held.size() < world_.least_w()) continue;
+    if (absent(update.region) || is_settled(world_, update, world_.members(update.region, update.partition)))
       answered_before_arrival_.insert(update.index);
+  }
   follow_steps();
   return true;
 }
@@ -118,17 +131,9 @@ void Faults::note_kept() {
     if (absent(region) || world_.revision().step_of(id_of(region)) == RegionStep::arriving) continue;
     std::vector<std::vector<region::RingMembers>> rings;
     for (uint16_t p = 0; p < options.partitions; ++p) rings.push_back(world_.members(region, PartitionId{p}));
-    for (const Update& update : world_.facts().updates()) {
-      if (!lost_[update.region]) continue;
-      const auto has = [&](NodeNumber node) {
-        return world_.facts().synced(world_.machine(node), update.partition).contains(update.dot);
-      };
-      const auto settled_in = [&](const region::RingMembers& ring) {
-        return std::ranges::count_if(ring.nodes, has) >= ring.w;
-      };
-      if (std::ranges::all_of(rings[raw(update.partition)], settled_in))
+    for (const Update& update : world_.facts().updates())
+      if (lost_[update.region] && is_settled(world_, update, rings[raw(update.partition)]))
         kept_[raw(update.partition)].insert(update.dot);
-    }
   }
 }
 
