@@ -130,7 +130,9 @@ void Faults::note_kept() {
   for (uint32_t region = 0; region < options.regions; ++region) {
     if (absent(region) || world_.revision().step_of(id_of(region)) == RegionStep::arriving) continue;
     std::vector<std::vector<region::RingMembers>> rings;
-    for (uint16_t p = 0; p < options.partitions; ++p) rings.push_back(world_.members(region, PartitionId{p}));
+    rings.reserve(options.partitions);
+    for (uint32_t p = 0; p < options.partitions; ++p)
+      rings.push_back(world_.members(region, PartitionId{static_cast<uint16_t>(p)}));
     for (const Update& update : world_.facts().updates())
       if (lost_[update.region] && is_settled(world_, update, rings[raw(update.partition)]))
         kept_[raw(update.partition)].insert(update.dot);
