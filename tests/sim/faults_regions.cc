@@ -30,6 +30,7 @@ void expect_refusal(World& world, uint32_t machine, std::optional<std::string>& 
           wrong = world.name(machine) + " serves a client although its region is arriving or closed";
       });
 }
+
 // Returns whether W replicas in each of `rings` have the update in their synced logs.
 bool is_settled(World& world, const Update& update, const std::vector<region::RingMembers>& rings) {
   const auto has = [&](NodeNumber node) {
