@@ -30,7 +30,8 @@ Dot = Tuple[int, int]  # the node, and its counter
 
 DATA_MUTATIONS = ("a push goes by the clock alone", "an id lacks its node",
                   "a removal takes writes that it has not seen", "a removal is forgotten until its write arrives")
-WAIT_MUTATIONS = ("waits are not repeated", "a new wait does not look at the key", "the newest wait is woken first")
+WAIT_MUTATIONS = ("waits are not repeated", "a new wait does not look at the key", "the newest wait is woken first",
+                  "followers keep no waits")
 HOLD_MUTATIONS = ("the hold begins only with the wake-up", "the hold ends with the wake-up",
                   "the first woken pop ends the hold", "the hold has no timeout", "a vain pop ends the hold")
 BATCH_MUTATIONS = ("a batch overlooks its own pushes", "a request's own push hides the earlier items",
@@ -151,7 +152,7 @@ def run_history(seed: int, mutation: str) -> Optional[str]:
 class Waits(NamedTuple):
     """Clients are numbered in the order in which they began to wait."""
     pushes: int  # that are still to come
-    faults: int  # likewise: a lost wake-up, a failover, or a pop by a client that has not waited
+    faults: int  # likewise: a lost wake-up, a restart, or a pop by a client that has not waited
     items: int = 0
     changed: bool = False
     line: FrozenSet[int] = frozenset()  # at the coordinator
@@ -178,7 +179,9 @@ def duties(state: Waits, mutation: str) -> Iterator[Waits]:
         yield state._replace(line=state.asleep, changed=state.changed or (looks and bool(state.asleep)))
 
 
-def events(state: Waits) -> Iterator[Waits]:
+def events(state: Waits, mutation: str) -> Iterator[Waits]:
+    if mutation == "followers keep no waits":  # After an election, only the newest wait reaches the coordinator.
+        yield state._replace(line=frozenset(sorted(state.line)[-1:]))
     if state.pushes > 0:
         yield state._replace(pushes=state.pushes - 1, items=state.items + 1, changed=True)
     if state.faults > 0:
@@ -193,7 +196,7 @@ def reachable(start: Waits, mutation: str, with_events: bool) -> Set[Waits]:
     states, open_states = {start}, [start]
     while open_states:
         state = open_states.pop()
-        found = set(duties(state, mutation)).union(events(state) if with_events else ()) - states
+        found = set(duties(state, mutation)).union(events(state, mutation) if with_events else ()) - states
         states |= found
         open_states += found
     return states
@@ -205,8 +208,8 @@ def check_waits(mutation: str) -> Optional[str]:
         for state in reachable(Waits(pushes, faults, line=clients, asleep=clients), mutation, True):
             if all(later.items > 0 and later.served != clients for later in reachable(state, mutation, False)):
                 return f"clients {sorted(clients - state.served)} wait for ever beside an item"
-            if faults == 0 and not state.served and max(state.woken, default=0) > min(state.line, default=3):
-                return f"a later client is woken before client {min(state.line)}"
+            if faults == 0 and not state.served and max(state.woken, default=0) > min(state.asleep, default=3):
+                return f"a later client is woken before client {min(state.asleep)}"
     return None
 
 

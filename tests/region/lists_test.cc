@@ -226,6 +226,32 @@ TEST_CASE("blocking pops: the coordinator dies, the client goes on waiting and i
   CHECK(world.prompt_reply(waiter) == bulks({"q", "a"}));
 }
 
+TEST_CASE("blocking pops: the coordinator changes between two waits, the clients keep their order",
+          "[region]") {
+  QueueWorld world;
+  RedisClient& first = world.block(world.other, {"BLPOP", "q", "0"});
+  world.drain(world.coordinator);
+  RedisClient& second = world.block(world.other, {"BLPOP", "q", "0"});
+  REQUIRE(world.set(world.other, "first", "v").coordinator != world.coordinator);
+  REQUIRE(!world.answered(second, Duration::millis(50)));
+  world.ask_at(world.other, {"RPUSH", "q", "a"});
+  CHECK(world.prompt_reply(first) == bulks({"q", "a"}));
+}
+
+TEST_CASE("blocking pops: a woken move fails, the next client gets the item without delay", "[region]") {
+  const bool is_one_group = GENERATE(true, false);
+  QueueWorld world(WorldOptions{.regions = 1, .by_slots = true});
+  const Bytes text = is_one_group ? "{q}text" : "text";
+  world.ask_at(world.other, {"SET", text, "v"});
+  for (int round = 0; round < 3; ++round) {
+    RedisClient& mover = world.block(world.other, {"BRPOPLPUSH", "q", text, "0"});
+    RedisClient& next = world.block(world.other, {"BLPOP", "q", "0"});
+    world.ask_at(world.other, {"RPUSH", "q", "a"});
+    CHECK(world.prompt_reply(mover).starts_with("-WRONGTYPE"));
+    CHECK(world.prompt_reply(next) == bulks({"q", "a"}));
+  }
+}
+
 TEST_CASE("blocking pops: the first client's node dies, the next client gets the item", "[region]") {
   QueueWorld world;
   world.block(world.other, {"BLPOP", "q", "0"});

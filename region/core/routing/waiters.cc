@@ -50,6 +50,10 @@ void Waiters::begin(const ReplyTo& to, const Request& request) {
 void Waiters::end_by_request(const ReplyTo& to, const Request& request) {
   const std::optional<Wait> wait = wait_or_refuse(to, request);
   if (!wait) return;
+  if (WaitEndArg::of(request) == WaitEnd::woken) {
+    tell_replicas({to, *wait, {{request.key, Bytes()}}, Instant::never()}, ItemWait::Step::declined);
+    return respond(node_, work_, to, {});
+  }
   const auto at = waiters_.find(wait->connection);
   const bool found = at != waiters_.end();
   if (found) end(at, WaitEndArg::of(request).value_or(WaitEnd::timed_out));

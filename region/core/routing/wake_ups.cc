@@ -51,7 +51,7 @@ void WakeUps::on(NodeNumber from, const ItemWait& wait) {
     work_.awaited.remove(wait.key, place);
   else if (wait.step == ItemWait::Step::declined)
     work_.awaited.note_change(wait.key);
-  else if (crdt::check_key(wait.key) && coordinates(node_.topology.placement.place(wait.key).partition))
+  else if (crdt::check_key(wait.key))
     work_.awaited.add(wait.key, place, node_.now.monotonic + kKeptFor);
 }
 

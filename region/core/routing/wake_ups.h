@@ -20,7 +20,8 @@ class WakeUps {
   WakeUps(const NodeState& node, Work& work, HeldPartitions& partitions)
       : node_(node), work_(work), partitions_(partitions) {}
 
-  // Takes a step that the client's node has sent to all replicas of the key.
+  // Takes a step that the client's node has sent to all replicas of the key. Followers keep the waits too, so
+  // that the clients keep their order after an election.
   void on(NodeNumber from, const ItemWait& wait);
   // Looks at the keys that have changed. `send` may call on().
   void run(const Send& send);

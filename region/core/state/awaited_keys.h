@@ -1,6 +1,6 @@
 #pragma once
 // Tracks the keys on which blocking pops of this region's clients wait, in the partitions that this node
-// coordinates (docs/internals/replication.md, rule 43). Each key has a queue of waits, the oldest first.
+// replicates (docs/internals/replication.md, rule 43). Each key has a queue of waits, the oldest first.
 //
 // A client's own node limits the duration of the wait, and renews the wait here every second. Forgetting a
 // wait therefore only delays its client, and a wait that is not renewed expires.

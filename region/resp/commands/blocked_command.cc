@@ -31,6 +31,13 @@ bool BlockedCommand::end_wait(const Response& ended) {
   return how == region::WaitEnd::woken;
 }
 
+Request BlockedCommand::decline(BytesView key) const {
+  Request declined = request_of(Op::end_wait, key);
+  declined.value = wait_.value;
+  region::WaitEndArg::set(declined, region::WaitEnd::woken);
+  return declined;
+}
+
 bool gives_up(Conversation& c) {
   c.blocking.gave_up = c.blocking.is_abandoned && c.blocking.connection != 0;
   if (c.blocking.gave_up)

@@ -20,6 +20,8 @@ class BlockedCommand {
   Request begin_wait();
   // Takes the response to begin_wait(). Returns true if the client was woken, and otherwise writes the reply.
   bool end_wait(const Response& ended);
+  // Returns the request that wakes the next client, because this client has failed to take the key's item.
+  Request decline(BytesView key) const;
 
  private:
   int64_t ms_left() const { return timeout_ms_ - (statistics_.now() - began_).as_millis(); }

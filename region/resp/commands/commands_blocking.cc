@@ -224,6 +224,8 @@ Task<> pop_or_wait(Conversation& c, const Node& node, const PopCommand command) 
       Response tried = co_await c.ask_replies(move);
       if (has_found_nothing(tried) || (!tried.values.empty() && tried.values.front().starts_with('-')))
         continue;
+      if (tried.values.empty() || tried.values.back().starts_with('-'))
+        co_await c.ask(blocked.decline(c.words[1]));
       co_return write_last_reply(c, std::move(tried));
     }
     // Only this key is tried, since the items of the other keys are meant for other clients.
@@ -263,6 +265,7 @@ Task<> move_across_groups_or_wait(Conversation& c, const Node& node, int64_t tim
       Output reply;
       const auto woken_for = blocked ? std::optional(KeyView(c.words[1], c.database)) : std::nullopt;
       co_await try_blocked_move(c, node, woken_for, reply);
+      if (blocked && reply.front().starts_with('-')) co_await c.ask(blocked->decline(c.words[1]));
       if (!is_null_reply(reply.front())) co_return c.output.append(std::move(reply));
     }
     if (!blocked) blocked.emplace(c, node, region::Wait::For::list, std::vector{c.words[1]}, timeout_ms);
