@@ -164,12 +164,15 @@ struct Shipped {
   // The receiver has all updates of the third regions `passed_on` that the sender had at this agreed time.
   uint64_t passed_on = 0;
   uint64_t passed_until_ms = 0;
+  // Until this agreed time, the receiver could get a part of a move only by a sync (rule 117), or it is 0.
+  uint64_t unordered_until_ms = 0;
   static constexpr uint64_t kUnknownLag = UINT64_MAX;  // The sender is older than format 16.
   void fields(auto& io) {
     io(until_ms, partitions);
     io.behind(lag_ms != kUnknownLag, lag_ms, is_partial);
-    io.behind(sent_until_ms != 0 || passed_on != 0, sent_until_ms, sent_to);
-    io.behind(passed_on != 0, passed_on, passed_until_ms);
+    io.behind(sent_until_ms != 0 || passed_on != 0 || unordered_until_ms != 0, sent_until_ms, sent_to);
+    io.behind(passed_on != 0 || unordered_until_ms != 0, passed_on, passed_until_ms);
+    io.behind(unordered_until_ms != 0, unordered_until_ms);
   }
 };
 // Asks for a Reached as soon as the receiver's region has committed `dots` (confirmations.h).

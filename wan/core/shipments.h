@@ -29,6 +29,7 @@ class Shipments {
   static uint64_t bit_of(RegionId region) { return uint64_t{1} << raw(region) % 16; }
 
   void note(RegionId from, const Shipped& m) {
+    if (m.unordered_until_ms != 0) unordered_[from] = std::max(unordered_[from], m.unordered_until_ms);
     std::vector<Report>& reports = reports_[from];
     const size_t count = std::min(m.partitions.size() * 8, kPartitionsMax);
     if (reports.size() < count) reports.resize(count);
@@ -53,6 +54,11 @@ class Shipments {
     return out;
   }
 
+  // Returns the latest Shipped::unordered_until_ms of each region that has reported one.
+  std::vector<std::pair<RegionId, uint64_t>> unordered_until_ms() const {
+    return {unordered_.begin(), unordered_.end()};
+  }
+
   // Returns whether `from` has passed on all updates of `regions` (see bit_of()) that it had at `since_ms`.
   bool has_passed_on(RegionId from, uint64_t regions, uint64_t since_ms, uint32_t partitions) const {
     if (regions == 0) return true;
@@ -74,6 +80,7 @@ class Shipments {
     uint64_t passed_until_ms = 0;
   };
   std::map<RegionId, std::vector<Report>> reports_;  // by partition
+  std::map<RegionId, uint64_t> unordered_;
 };
 
 }  // namespace atolldb::wan

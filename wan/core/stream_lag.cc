@@ -50,6 +50,14 @@ bool has_further_bits(BytesView bits, BytesView known) {
 }
 }  // namespace
 
+crdt::DotSet Streams::unacknowledged(PartitionId partition, RegionId region) const {
+  crdt::DotSet lacks =
+      crdt::minus(of_region(port_.entered(partition), port_.region()), port_.confirmed(partition));
+  if (const auto at = sending_.find({partition, region}); at != sending_.end())
+    lacks.subtract(at->second.stream.acked());
+  return lacks;
+}
+
 // Returns a time such that `region` has acknowledged all earlier writes of this region, or nothing. Updates
 // that are uncommitted here count too, because an earlier coordinator may have acknowledged them to clients.
 std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
@@ -58,9 +66,7 @@ std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionI
       at_rest(partition, region) && port_.committed(partition).covers(port_.entered(partition));
   if (is_idle || canary("unsent_writes_are_safe")) return now_ms;
   const auto at = sending_.find({partition, region});
-  crdt::DotSet lacks =
-      crdt::minus(of_region(port_.entered(partition), port_.region()), port_.confirmed(partition));
-  if (at != sending_.end()) lacks.subtract(at->second.stream.acked());
+  const crdt::DotSet lacks = unacknowledged(partition, region);
   if (lacks.empty()) return now_ms;
   const storage::Outbox& outbox = port_.outbox(partition);
   const uint64_t first =
@@ -150,6 +156,10 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
       longest_unsent_ms = std::max(longest_unsent_ms, unsent_age_ms);
       if (unsent_age_ms < *age_ms) sent_to.insert(sending_.at({partition, region}).target);
     }
+    // The sync may still be scanning at the next sweep, and then brings the moves until that time too.
+    if (!ms && port_.may_have_prerequisites(partition, unacknowledged(partition, region)) &&
+        !canary("unordered_moves_are_concealed"))
+      unordered_until_ms_[region] = now_ms + 2 * kSweepEvery.as_millis();
     if (!ms || !port_.leads_surely(partition)) continue;
     Shipments::add(partitions, partition);
     until_ms = std::min(until_ms, *ms);
@@ -159,16 +169,24 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   counted_[region].unacknowledged_ms = longest_ms;
   encode(Shipped{until_ms, partitions, canary("lag_not_reported") ? 0 : longest_ms, is_partial,
                  longest_unsent_ms < longest_ms ? now_ms - longest_unsent_ms : 0,
-                 std::vector(sent_to.begin(), sent_to.end()), absent, passed_until_ms},
+                 std::vector(sent_to.begin(), sent_to.end()), absent, passed_until_ms,
+                 unordered_until_ms_[region]},
          message);
   if (longest_ms >= kLimitedLagMs || (absent != 0 && passed_until_ms == 0)) lagging_.insert(region);
+}
+
+bool Streams::sends_unordered_moves(RegionId region) const {
+  const auto at = unordered_until_ms_.find(region);
+  return at != unordered_until_ms_.end() && at->second != 0 && port_.agreed_time_ms(now_) < at->second;
 }
 
 void Streams::append_shipped(NodeNumber to, Bytes& frame) {
   const RegionId region = port_.region_of(to);
   if (region == port_.region() || frame.size() > kExtendedMax) return;
   if (shipped_to_.size() <= raw(to)) shipped_to_.resize(size_t{raw(to)} + 1);
-  if (std::exchange(shipped_to_[raw(to)], sweeps_) != sweeps_) frame += shipped_[region];
+  // A receiver must hear of unordered moves before it has their sync, so every frame tells it then.
+  if (std::exchange(shipped_to_[raw(to)], sweeps_) != sweeps_ || sends_unordered_moves(region))
+    frame += shipped_[region];
 }
 
 void Streams::on(const Shipped& m) {

@@ -145,7 +145,7 @@ class Streams final : private MessageHandler {
 
   // Returns whether received updates of a region that has left the cluster still wait to be applied here.
   bool holds_departed(PartitionId partition) const;
-  // Appends a Shipped message to an outgoing frame. Each node gets at most one between two calls of sweep().
+  // Appends a Shipped message to an outgoing frame. A node usually gets one between two calls of sweep().
   void append_shipped(NodeNumber to, Bytes& frame);
   const Shipments& shipments() const { return shipments_; }
 
@@ -335,6 +335,8 @@ class Streams final : private MessageHandler {
   uint64_t behind_ms(RegionId region) const;
   uint64_t round_trip_ms(RegionId region) const;
   Limit limit_of(RegionId region) const;
+  crdt::DotSet unacknowledged(PartitionId partition, RegionId region) const;
+  bool sends_unordered_moves(RegionId region) const;
   void prepare_shipped();
   void prepare_shipped(RegionId region, const std::vector<PartitionId>& coordinated);
   void report_changing_lag();
@@ -402,7 +404,8 @@ class Streams final : private MessageHandler {
   SilentRegions silent_;
   Shipments shipments_;
   std::map<RegionId, Bytes> shipped_;  // the encoded Shipped for each region, as of the last report
-  std::vector<uint32_t> shipped_to_;   // by node number: sweeps_ when the node last got a Shipped
+  std::map<RegionId, uint64_t> unordered_until_ms_;  // See Shipped.
+  std::vector<uint32_t> shipped_to_;  // by node number: sweeps_ when the node last got a Shipped
   std::map<Key, Sending> sending_;
   std::map<RegionId, Lag>
       counted_;  // This has only the counts and times that add up; lag() fills in the rest.

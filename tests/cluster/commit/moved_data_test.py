@@ -96,23 +96,45 @@ class LostRegion(ClusterTest):
         lists = (insist(client, "LRANGE", queue(number), 0, -1) for number in range(QUEUES))
         return collections.Counter(job for jobs in lists for job in jobs)
 
-    def give_up_origin(self) -> None:
+    def give_up_origin(self) -> str:
+        """Returns what the command has printed."""
+        results = []
+
         def succeeds() -> bool:
             words = ("region", "remove", "eu", "--dead", "--yes", "-t", self.cluster.topology)
-            return bool(self.cluster.run(*words, check=False).returncode == 0)
+            results.append(self.cluster.run(*words, check=False))
+            return bool(results[-1].returncode == 0)
 
         wait_until("the dead region is given up", succeeds)
+        return str(results[-1].stdout)
 
     def test_jobs_of_interrupted_moves_stay_visible(self) -> None:
         survivor = self.lose_region_during(move)
         self.assertEqual(len(self.jobs_at(survivor)), JOBS)
-        self.give_up_origin()
+        self.assertNotIn("repair", self.give_up_origin())
         self.assertEqual(len(self.jobs_at(survivor)), JOBS)
 
     def test_survivors_complete_interrupted_swaps(self) -> None:
         survivor = self.lose_region_during(swap)
         self.give_up_origin()
         wait_until("the survivors have all jobs", lambda: len(self.jobs_at(survivor)) == JOBS)
+
+    def test_the_operator_hears_of_an_unfinished_repair_of_moves(self) -> None:
+        self.cluster = self.enterContext(Cluster("eu,us", nodes=1, partitions=32, wan_delay="200ms",
+                                                 outbox_bytes_max=1 << 20, memtable_bytes=4 << 20))
+        origin, survivor = (self.enterContext(Client(self.cluster.port(node))) for node in ("eu-1", "us-1"))
+        fill_queues(origin)
+        wait_until("both regions have all jobs", lambda: len(self.jobs_at(survivor)) == JOBS)
+        self.cluster.cut("eu", "us")
+        for _ in range(50):
+            move(origin)
+        for number in range(600):
+            insist(origin, "SET", f"noise:{number}", os.urandom(100_000))
+        pid = self.cluster.processes()["eu-1"]["pid"]
+        self.cluster.heal()
+        wait_until("the repair has begun", lambda: insist(survivor, "DBSIZE") > QUEUES)
+        os.kill(pid, signal.SIGKILL)
+        self.assertIn("has not finished a repair", self.give_up_origin())
 
 
 class Backlog(ClusterTest):

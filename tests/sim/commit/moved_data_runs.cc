@@ -19,7 +19,9 @@ class MoveStage : public TwoPhaseStage {
   static constexpr const char *kFirstJob = "first-job", *kSecondJob = "second-job";
 
   explicit MoveStage(uint64_t seed, bool by_slots = true, uint32_t regions = 2)
-      : TwoPhaseStage(move_options(seed, by_slots, regions)) {
+      : MoveStage(move_options(seed, by_slots, regions)) {}
+  explicit MoveStage(const WorldOptions& chosen) : TwoPhaseStage(chosen) {
+    const bool by_slots = chosen.by_slots;
     for (int number = 0; std::ranges::count(lists, Bytes()) > 0; ++number) {
       expect(number < 1'000, "a node coordinates no partition");
       const Bytes list = "{list" + std::to_string(number) + "}";
@@ -115,15 +117,21 @@ class MoveStage : public TwoPhaseStage {
     expect(count_jobs(job, machine) > 0, "the surviving region has lost " + job);
   }
 
-  std::array<Bytes, 3> lists;
+  bool warns_of_moved_data() {
+    region::RegionReports reports;
+    for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine)
+      reports[world.node(machine)] = world.report_on_regions(machine);
+    return region::may_lack_moved_data(reports, RegionId{0});
+  }
 
- private:
   static WorldOptions move_options(uint64_t seed, bool by_slots, uint32_t regions) {
     WorldOptions out = two_phase_options(seed, regions, false);
     out.partitions = 32;
     out.by_slots = by_slots;
     return out;
   }
+
+  std::array<Bytes, 3> lists;
 };
 
 void expect_complete_swap(MoveStage& s) {
@@ -250,6 +258,25 @@ void move_lies_in_backlog(uint64_t seed) {
   s.run_ms(10'000);
   s.destroy_origin();
   s.expect_job(MoveStage::kFirstJob);
+}
+
+// The origin's log has dropped a move. With an odd seed, the origin dies when only the source is repaired.
+void move_needs_repair(uint64_t seed) {
+  WorldOptions options = MoveStage::move_options(seed, true, 2);
+  options.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10, .log_bytes_max = 256U << 10};
+  MoveStage s(options);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  for (int write = 0; write < 300; ++write) s.set(0, s.lists[2] + "probe", Bytes(5'000, 'x'));
+  s.run_ms(3'000);
+  const bool is_interrupted = seed % 2 == 1;
+  for (uint32_t link = 0; link < (is_interrupted ? 3 : 9); ++link) s.world.join(link / 3, 3 + link % 3);
+  if (is_interrupted) s.silence(1);
+  s.run_ms(30'000);
+  s.destroy_origin();
+  expect(s.count_jobs(MoveStage::kFirstJob) > 0 || s.warns_of_moved_data(), "a moved job is lost silently");
+  expect(is_interrupted || !s.warns_of_moved_data(), "the warning outlasts the repair");
 }
 
 // The move begins when a sync has been offered for the source's backlog, and before the sync is pulled.

@@ -105,8 +105,14 @@ void add_region_changes(const KnownCluster& known, const Revision& now, const Re
       plan.risks.push_back("region " + region.name +
                            " is given up: its writes of any age are lost unless a remaining disk holds them");
     } else if (state.given_up) {
-      plan.risks.push_back(
-          describe_loss(region.name, region::shipped_until_ms(ask_reports(known, now), state.region)));
+      const region::RegionReports reports = ask_reports(known, now);
+      plan.risks.push_back(describe_loss(region.name, region::shipped_until_ms(reports, state.region)));
+      if (region::may_lack_moved_data(reports, state.region))
+        plan.risks.push_back(
+            "region " + region.name +
+            " has not finished a repair after a long outage: older keys and items that it "
+            "renamed or moved during the outage may be missing in both places. If its disks "
+            "still exist, start its nodes instead; otherwise restore that data from a backup");
     } else {
       plan.change.done.push_back(
           "region " + region.name +
