@@ -26,6 +26,12 @@ class ConsolePaths:
         me = self.eu.get("/v1/me").json()
         self.assertEqual((me["user"], me["status"], me["write"]), (None, True, [{"prefix": ""}]))
 
+    def test_durations_are_read_as_the_commands_read_them(self):
+        self.assertEqual(self.eu.get("/v1/duration?text=1d%2012h").json(), {"ms": 129_600_000})
+        self.assert_error(self.eu.get("/v1/duration?text=6M"), 400, "invalid", "mo for months")
+        for query in ("", "?text=", "?text=0s", "?text=5", "?text=%ff"):
+            self.assert_error(self.eu.get("/v1/duration" + query), 400, "invalid", "expected a duration")
+
     def test_the_cluster_has_the_reports_of_all_nodes(self):
         wait_until("all nodes report",
                    lambda: all(node["report"] for node in self.us.get("/v1/cluster").json()["nodes"]))

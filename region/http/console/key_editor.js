@@ -2,13 +2,6 @@
 // be shortened or old. A script compares and writes in one step, so no change of this region is overwritten unseen.
 
 const EDITED_BYTES_MAX = 256 << 10;
-const TTL_UNITS_MS = new Map([
-  ["", 1e3],
-  ["s", 1e3],
-  ["m", 60e3],
-  ["h", 3600e3],
-  ["d", 86400e3],
-]);
 // Both scripts take the tag that the user has seen, and the change. If the tag is another, they return the key's state.
 const VALUE_SCRIPT = [
   "if redis.call('TYPE', KEYS[1]).ok ~= 'string' then return {'gone'} end",
@@ -90,15 +83,13 @@ function editValue(key, database) {
 }
 
 /**
- * Returns the milliseconds, or "" for no TTL.
- * @param {string} text
+ * Returns the milliseconds, or "" for no TTL. The node reads the duration, and a number alone means seconds.
+ * @param {string} typed
  */
-function parseTtl(text) {
-  if (text.trim() === "none") return "";
-  const [, count, unit = ""] = text.trim().match(/^(\d{1,9}) ?([smhd]?)$/) || [];
-  const ms = Number(count) * (TTL_UNITS_MS.get(unit) || 0);
-  if (!ms) throw new Error("Write a TTL above zero, such as 90s, 30m, 2h or 7d, or the word none.");
-  return String(ms);
+async function parseTtl(typed) {
+  const text = typed.trim();
+  if (text === "none") return "";
+  return String((await call("v1/duration", { text: /^\d+$/.test(text) ? text + "s" : text })).ms);
 }
 
 /** @param {string} key @param {string} database */
@@ -111,10 +102,10 @@ function editTtl(key, database) {
     confirmAction({
       title: "Change the TTL?",
       verb: "Save",
-      action: () => edit.save(parseTtl(form.ttl), "TTL", foundView),
+      action: async () => edit.save(await parseTtl(form.ttl), "TTL", foundView),
       body: [
         h("p", null, "When the TTL ends, ", escapedNameView(key, "key"), " is deleted in all regions."),
-        field("New TTL (90s, 30m, 2h, 7d or none)", input(form, "ttl", { required: true })),
+        field("New TTL (such as 90s, 30m, 1d12h, 2w or none)", input(form, "ttl", { required: true })),
         edit.news,
       ],
     });

@@ -1,5 +1,5 @@
 // GET /console and GET /v1/me. Both are public: the page holds no data, and it has to learn whether to ask
-// for a password.
+// for a password. GET /v1/duration lets the page read durations as all commands do.
 
 #include "region/http/paths/console.h"
 
@@ -8,6 +8,7 @@
 
 #include "region/http/paths/embedded.h"
 #include "region/http/protocol/encoding.h"
+#include "topology/durations.h"
 
 namespace atolldb::http {
 namespace {
@@ -55,6 +56,13 @@ Answer get_me(const Exchange& exchange) {
                       {"operate", door.may(region::Need::operate, {})},
                       {"read", patterns_json(rights.read)},
                       {"write", patterns_json(rights.write)}});
+}
+
+Answer get_duration(const Exchange& exchange) {
+  const auto given = exchange.target.query.find("text");
+  if (given == exchange.target.query.end()) return invalid("found no parameter text, expected a duration");
+  const uint64_t ms = topology::parse_duration(given->second).value_or(0);
+  return ms > 0 ? json_answer({{"ms", ms}}) : invalid(topology::duration_refusal(given->second));
 }
 
 }  // namespace atolldb::http

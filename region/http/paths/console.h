@@ -11,6 +11,7 @@ std::span<const Path> browsing_paths();
 
 Answer get_console(const Exchange& exchange);
 Answer get_me(const Exchange& exchange);
+Answer get_duration(const Exchange& exchange);
 Answer get_cluster(const Exchange& exchange);
 Answer get_events(const Exchange& exchange);
 Answer get_slow_log(const Exchange& exchange);

@@ -79,8 +79,10 @@ Answer metrics(const Exchange& exchange) {
 }
 
 constexpr const char* kOfReadyz[] = {"lag"};
+constexpr const char* kOfDuration[] = {"text"};
 constexpr Path::Method kConsole[] = {{"GET", get_console, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kMe[] = {{"GET", get_me, {}, false, false, region::Need::nothing}};
+constexpr Path::Method kDurationMethods[] = {{"GET", get_duration, kOfDuration}};
 constexpr Path::Method kCluster[] = {{"GET", get_cluster, {}, false, false, region::Need::status}};
 constexpr Path::Method kHealthz[] = {{"GET", healthz, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kReadyz[] = {{"GET", readyz, kOfReadyz, false, false, region::Need::nothing}};
@@ -93,6 +95,7 @@ constexpr Path::Method kSlowLogMethods[] = {{"GET", get_slow_log, {}, false, fal
 constexpr Path kNodePaths[] = {{"/healthz", kHealthz},
                                {"/console", kConsole},
                                {"/v1/me", kMe},
+                               {"/v1/duration", kDurationMethods},
                                {"/v1/cluster", kCluster},
                                {"/readyz", kReadyz},
                                {"/v1/status", kStatus},
