@@ -26,7 +26,8 @@ std::vector<backups::Report> current_reports(const backups::State& known) {
                                             .is_encrypted = !setting.recipients.empty(),
                                             .first_ms = latest.first_ms,
                                             .restorable_ms = latest.restorable_ms,
-                                            .overdue_after_ms = backups::kBehindAfterMs});
+                                            .overdue_after_ms = backups::kBehindAfterMs,
+                                            .torn_because = latest.torn_because});
   }
   bool has_scheduled = false;
   for (const backups::Report& report : known.reports)
@@ -116,7 +117,9 @@ nlohmann::ordered_json BackupPort::status() const {
          {"first_restorable_ms", report.first_ms == 0 ? Json() : Json(report.first_ms)},
          {"restorable_age_ms", report.restorable_ms == 0 ? Json() : Json(age_of(report.restorable_ms))},
          {"report_age_ms", age_of(report.time_ms)},
-         {"error", report.error}});
+         {"error", report.error},
+         {"torn", !report.torn_because.empty()},
+         {"torn_because", report.torn_because}});
   }
   return {{"stored_setting", replica_.stored_version()}, {"folders", std::move(folders)}};
 }

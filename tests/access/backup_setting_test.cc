@@ -62,5 +62,15 @@ TEST_CASE("backup setting: many reports with a wrong clock, the latest ages are 
   CHECK(replica.state().find("1")->error == "denied");
 }
 
+TEST_CASE("backup setting: a backup is no snapshot, only a later backup ends that report", "[access]") {
+  services::FakePeers peers;
+  Replica replica(peers, NodeNumber{1}, {});
+  replica.report({.location = "/own", .time_ms = 9, .restorable_ms = 9, .torn_because = "no room"}, 100);
+  replica.report({.location = "/own", .error = "denied"}, 200);
+  CHECK(decode_state(encode_state(replica.state()))->find("/own")->torn_because == "no room");
+  replica.report({.location = "/own", .time_ms = 9, .restorable_ms = 9}, 300);
+  CHECK(replica.state().find("/own")->torn_because.empty());
+}
+
 }  // namespace
 }  // namespace atolldb::backups

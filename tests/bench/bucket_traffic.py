@@ -4,7 +4,8 @@
     ATOLL=build/atoll tests/bench/bucket_traffic.py
 
 One key changes between two backups. An increment is counted before and after 24 further backups, and the counts are
-extrapolated to the 336 backups that a folder has after two weeks."""
+extrapolated to the 336 backups that a folder has after two weeks. The probes of single bytes grow with the chain
+instead, so they are extrapolated to the mean length of a chain."""
 
 import collections
 import contextlib
@@ -22,6 +23,7 @@ from cluster import ATOLL, Cluster  # noqa: E402
 from object_store import ObjectStore, Relay, isolate  # noqa: E402
 
 KEYS, FURTHER_BACKUPS, KEPT_BACKUPS, BACKUPS_OF_MONTH = 20_000, 24, 336, 720
+MEAN_CHAIN_FILES = 50
 SECONDS_OF_MONTH, FOLLOWED_SECONDS = 30 * 86_400, 60
 
 
@@ -31,9 +33,12 @@ def counting(store: ObjectStore) -> Iterator[tuple[dict[str, str], collections.C
     counts: collections.Counter[str] = collections.Counter()
 
     def count(method: str, path: str, pass_on: Callable[[], Any]) -> None:
-        counts["LIST" if method == "GET" and "?" in path else method] += 1
-        if method == "GET":
-            counts["bytes down"] += len(pass_on()[2])
+        if method != "GET":
+            counts[method] += 1
+            return
+        size = len(pass_on()[2])
+        counts["LIST" if "?" in path else "probes" if size == 1 else "GET"] += 1
+        counts["bytes down"] += size
 
     with Relay(store, count) as relay:
         yield {**os.environ, "AWS_ENDPOINT_URL": relay.url}, counts
@@ -62,6 +67,8 @@ def measure(store: ObjectStore, cluster: Cluster, folder: str) -> None:
     report("  an early increment", early, 1)
     for name in late:
         late[name] = early[name] + (late[name] - early[name]) * KEPT_BACKUPS // FURTHER_BACKUPS
+    del late["probes"]
+    late["GET"] += MEAN_CHAIN_FILES
     report("  a month of hourly increments", late, BACKUPS_OF_MONTH)
     with counting(store) as (variables, counts):
         cluster.run("restore", "-t", cluster.topology, folder, "--replace", "--yes", env=variables)

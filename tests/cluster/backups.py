@@ -1,7 +1,11 @@
 """What the tests of backups share: running the commands, and reading a region through the Redis protocol."""
 
+import contextlib
 import json
 import subprocess
+import tempfile
+import unittest
+from pathlib import Path
 
 from cluster import ATOLL, Cluster, ClusterTest, wait_until
 from resp_client import Client, Error
@@ -15,6 +19,18 @@ class OtherShape(Cluster):
     def __init__(self, partitions, **options):
         super().__init__(**options)
         self.placement += ["--partitions", str(partitions)]
+
+
+@contextlib.contextmanager
+def small_disk(size):
+    """Yields the folder of an empty file system."""
+    with tempfile.TemporaryDirectory() as folder:
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", folder]).returncode != 0:
+            raise unittest.SkipTest("cannot mount a small tmpfs")
+        try:
+            yield Path(folder)
+        finally:
+            subprocess.run(["umount", "--lazy", folder], check=True)
 
 
 def pipeline(client, commands):

@@ -189,6 +189,52 @@ class Rules(StoreTest):
         self.assertIn("taking a full backup", self.back_up())
         self.assertIn("first", self.saved())
 
+    def test_a_chain_with_an_unreadable_increment_is_not_continued(self):
+        write(self.cluster, [("SET", "ballast", "x" * 100_000)])
+        for status, code in ((403, "AccessDenied"), (403, "InvalidObjectState"), (404, "NoSuchKey")):
+            self.store.before = lambda request: None
+            for _ in range(4):
+                self.back_up()
+            unreadable = self.store.names("-incr")[-3]
+            self.refuse("GET", unreadable, status, code)
+            self.assertRegex(self.back_up(), f"warning: cannot read s3://backups/{unreadable}.*taking a full backup")
+            self.assertIn("first", self.saved())
+            self.assertRegex(self.back_up(), "^incremental backup")
+
+    def test_a_passing_failure_of_the_store_causes_no_full_backup(self):
+        for _ in range(4):
+            self.back_up()
+        chain = self.store.names(".zst")
+        for status, code in ((503, "SlowDown"), (500, "InternalError"), (400, "ExpiredToken")):
+            for name in chain[:2]:
+                self.refuse("GET", name, status, code)
+                self.assertRegex(self.back_up("--retry-limit", 1, status=1), f"{name}.*{code}")
+        self.assertEqual(self.store.names(".zst"), chain)
+        self.store.before = lambda request: None
+        self.assertRegex(self.back_up(), "^incremental backup")
+
+    def assert_unreadable_full_backup_is_replaced(self):
+        wait_until("there are increments", lambda: len(self.store.names("-incr")) > 1)
+        (full,) = self.store.names("-full")
+        self.refuse("GET", full, 403, "InvalidObjectState")
+        count = len(self.store.names("-incr"))
+        write(self.cluster, [("SET", "second", 2)])
+        wait_until("further backups are taken", lambda: len(self.store.names("-incr")) > count + 2)
+        self.assertEqual(len(self.store.names("-full")), 2)
+        words = ("export", "--from", self.folder, "--at", "latest")
+        wait_until("the change can be restored", lambda: '"second"' in self.spawn(*words).communicate(timeout=60)[0])
+
+    def test_a_running_follower_replaces_an_unreadable_chain(self):
+        write(self.cluster, [("SET", "ballast", "x" * 100_000)])
+        follower = self.follow("--every", "1s")
+        self.assert_unreadable_full_backup_is_replaced()
+        self.assertIn("is archived", self.expect(follower.stdout, "taking a full backup"))
+
+    def test_the_cluster_replaces_an_unreadable_chain(self):
+        write(self.cluster, [("SET", "ballast", "x" * 100_000)])
+        self.run_atoll("backup", "start", self.folder, "--every", "1s")
+        self.assert_unreadable_full_backup_is_replaced()
+
     def test_a_writer_that_can_read_nothing_is_refused(self):
         self.refuse("GET", "shop/")
         self.assertIn("may read the object", self.back_up(status=1))

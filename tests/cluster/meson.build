@@ -433,16 +433,18 @@ test('cluster bucket', python, args: [files('bucket_test.py')], env: backup_envi
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 900)
 test('cluster bucket, all cases', python, args: [files('bucket_test.py'), '--long'], env: backup_environment,
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
-foreach name : ['backup_caches', 'bucket_rules', 'bucket_traffic', 'retention']
+foreach name : ['backup_caches', 'backup_room', 'bucket_rules', 'bucket_traffic', 'retention']
   test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')],
     env: backup_environment + {'SHIFTED_CLOCK': shifted_clock.full_path()},
     depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'cluster', timeout: 600)
 endforeach
-test('cluster snapshots', python, args: [files('commit/snapshot_test.py'), 'Snapshots'], env: backup_environment,
-  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster snapshots', python, args: [files('commit/snapshot_test.py'), 'Snapshots'],
+  env: backup_environment + {'SHIFTED_CLOCK': shifted_clock.full_path()},
+  depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'cluster', timeout: 600)
 # The class Release builds version 0.7, as the upgrade test does.
 test('cluster snapshots, all cases', python, args: [files('commit/snapshot_test.py'), '--long'],
-  env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+  env: backup_environment + {'SHIFTED_CLOCK': shifted_clock.full_path()},
+  depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'long', is_parallel: false, timeout: 1800)
 foreach name : ['bucket_lease', 'bucket_credentials']
   test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')], env: backup_environment,
     depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)

@@ -27,9 +27,9 @@ def is_isolated() -> bool:
     return [link["ifname"] for link in links if link] == ["lo"]
 
 
-def isolate(programs: tuple[str, ...] = (WEED, "rclone")) -> None:
+def isolate(programs: tuple[str, ...] = (WEED, "rclone"), may_mount: bool = False) -> None:
     """Runs this program again in a network namespace, without the user's settings for stores and proxies."""
-    unshare = ["unshare", "--map-root-user", "--net"]
+    unshare = ["unshare", "--map-root-user", "--net", *(["--mount"] if may_mount else [])]
     if "ATOLL_ISOLATED" not in os.environ:
         if not all(map(shutil.which, (*programs, "ip"))) or subprocess.run([*unshare, "true"]).returncode != 0:
             print("skipped: this test needs a network namespace, ip", *programs, "(see tools/servers --help)")

@@ -14,6 +14,7 @@ import unittest
 from pathlib import Path
 
 from browser import Browser, Keys
+from backups import small_disk
 from cluster import ATOLL, Cluster, insist, main, wait_until
 from http_node import Node
 from resp_client import Client
@@ -368,6 +369,30 @@ class Acceptance(BrowserTest):
             browser.press("Cancel")
             browser.press("Edit value")
             browser.wait_for("up to 256.0 KiB", "#toast")
+
+    def test_a_ttl_takes_the_durations_of_the_commands(self):
+        with Cluster(regions="eu", nodes=1, partitions=4) as self.cluster:
+            self.redis("eu-1", "SET", "key", 1)
+            self.open("#/keys?key=key")
+            for text, hours in (("1d12h", 36), ("2 Weeks", 336), ("1.5h", 1.5), ("6mo", 4320), ("7200", 2)):
+                self.edit("Edit TTL", text)
+                self.browser.type(Keys.ENTER)
+                self.browser.wait_for("", "dialog:not([open])")
+                self.assertAlmostEqual(self.redis("eu-1", "TTL", "key"), hours * 3600, delta=600)
+            self.edit("Edit TTL", "6M")
+            self.browser.type(Keys.ENTER)
+            self.browser.wait_for("mo for months", "dialog")
+            self.assertLessEqual(self.redis("eu-1", "TTL", "key"), 7200)
+
+    def test_a_backup_that_is_no_snapshot_shows_with_its_cause(self):
+        with Cluster(regions="eu", nodes=1, partitions=4) as self.cluster, small_disk(1 << 20) as folder:
+            self.redis("eu-1", "SET", "noise", os.urandom(700_000))
+            self.cluster.atoll("backup", "--to", str(folder), "--overdue-after", "1h")
+            self.open()
+            self.browser.wait_for("is no snapshot")
+            self.browser.wait_for("half of the free space")
+            own = {"location": "s3://backups", "by_cluster": True, "restorable_age_ms": 0, "torn": True}
+            self.assertIn("no snapshot", self.browser.run("return backupText(arguments[0])", {"backups": [own]}))
 
     def test_a_cut_link_is_one_problem_and_slow_requests_show(self):
         with Cluster(nodes=1, partitions=4) as self.cluster:

@@ -139,7 +139,8 @@ function backupText({ backup_age_ms: age, backups }) {
   const own = backups?.find((folder) => folder.by_cluster);
   if (!own) return typeof age === "number" ? `last backup ${ago(age)}` : "no backup recorded";
   const state = own.restorable_age_ms === null ? "not complete yet" : `restorable until ${ago(own.restorable_age_ms)}`;
-  return `backup to ${own.location}${own.writer ? ` by ${own.writer}` : ""}, ${state}`;
+  const torn = own.torn ? "; the latest backup is no snapshot" : "";
+  return `backup to ${own.location}${own.writer ? ` by ${own.writer}` : ""}, ${state}${torn}`;
 }
 
 /** @param {Cluster} cluster @param {Link[]} links */

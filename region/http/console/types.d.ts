@@ -100,13 +100,20 @@ type Database = {
   fenced_keys: number;
   fences_dropped: number;
 };
+type BackupFolder = {
+  location: string;
+  by_cluster: boolean;
+  writer: string | null;
+  restorable_age_ms: number | null;
+  torn: boolean;
+};
 type Cluster = {
   cluster: string;
   node: string;
   partitions: number;
   complete: boolean;
   backup_age_ms: number | null;
-  backups?: { location: string; by_cluster: boolean; writer: string | null; restorable_age_ms: number | null }[];
+  backups?: BackupFolder[];
   findings: Finding[];
   databases?: Database[];
   regions: { name: string; n: number; r: number; w: number }[];

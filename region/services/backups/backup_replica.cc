@@ -66,6 +66,9 @@ void Replica::report(Report report, uint64_t time_ms) {
   const bool has_failed = earlier != nullptr && earlier->setting == report.setting && !earlier->error.empty();
   if (has_failed && report.restorable_ms == 0 && report.error.empty()) report.error = earlier->error;
   report.failing_since_ms = has_failed ? earlier->failing_since_ms : time_ms;
+  // A report without a restorable time leaves the earlier backup as the latest one.
+  if (earlier != nullptr && report.restorable_ms == 0 && report.torn_because.empty())
+    report.torn_because = earlier->torn_because;
   for (const auto member : {&Report::first_ms, &Report::restorable_ms}) {
     const uint64_t age_ms = report.time_ms - std::min(report.time_ms, report.*member);
     if (report.*member != 0)

@@ -19,7 +19,8 @@ bool has_control_character(std::string_view text) {
 }
 
 auto rank_of(const Report& report) {
-  return std::tie(report.number, report.time_ms, report.writer, report.restorable_ms, report.error);
+  return std::tie(report.number, report.time_ms, report.writer, report.restorable_ms, report.error,
+                  report.torn_because);
 }
 
 }  // namespace
@@ -98,7 +99,8 @@ Result<Report> decode_report(BytesView bytes) {
   if (report->location.empty() || report->location.size() > kLocationBytesMax)
     return {Errc::invalid, "the report of a backup has no usable location"};
   if (report->setting == 0) report->location = printable(report->location);
-  report->error = utf8_beginning(printable(report->error.substr(0, 2 * kErrorBytesMax)), kErrorBytesMax);
+  for (std::string* text : {&report->error, &report->torn_because})
+    *text = utf8_beginning(printable(text->substr(0, 2 * kErrorBytesMax)), kErrorBytesMax);
   return report;
 }
 

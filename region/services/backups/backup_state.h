@@ -51,9 +51,10 @@ struct Report {
   uint64_t overdue_after_ms = 0;
   std::string error = {};
   uint64_t failing_since_ms = 0;  // All reports since this time have had an error.
+  std::string torn_because = {};  // The latest full or incremental backup is no snapshot for this reason.
   void fields(auto& io) {
     io(location, number, time_ms, setting, writer, is_continuous, is_encrypted, first_ms, restorable_ms,
-       overdue_after_ms, error, failing_since_ms);
+       overdue_after_ms, error, failing_since_ms, torn_because);
   }
 };
 

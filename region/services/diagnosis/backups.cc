@@ -66,4 +66,15 @@ Lines find_late_backups(const Json& folders) {
   return lines;
 }
 
+Lines find_torn_backups(const Json& folders) {
+  Lines lines;
+  for (const Json& folder : folders) {
+    if (!folder.value("torn", false)) continue;
+    lines.push_back("the latest backup to " + folder.value("location", "") +
+                    " is no snapshot, so it can hold a part of a transaction");
+    lines.push_back("  The cause was: " + folder.value("torn_because", ""));
+  }
+  return lines;
+}
+
 }  // namespace atolldb::diagnosis

@@ -85,6 +85,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::warning, find_undecided_transactions(nodes),
       "The keys are unlocked as soon as both partitions have a quorum. Start the stopped nodes.");
   add(Severity::warning, find_late_backups(out.backups));
+  add(Severity::warning, find_torn_backups(out.backups),
+      "Remove the cause. The next backup that is a snapshot ends this warning.");
   add(Severity::warning, find_weak_writes(nodes));
   add(Severity::warning, find_races(nodes));
   add(Severity::warning, find_database_troubles(topology.placement, nodes));

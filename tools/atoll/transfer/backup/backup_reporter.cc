@@ -24,6 +24,11 @@ bool is_watched(const Arguments& arguments) {
          (arguments.every_ms > 0 || arguments.overdue_after_ms > 0);
 }
 
+// Messages put the names and the content of keys in quotes.
+std::string public_cause_of(const std::string& torn_because) {
+  return torn_because.contains('"') ? "an error that may name a key; see the backup's log" : torn_because;
+}
+
 region::Request request_of(const Arguments& arguments, const BackupStanding& standing) {
   return request_for(backups::Report{
       .location = location_of(arguments),
@@ -35,7 +40,8 @@ region::Request request_of(const Arguments& arguments, const BackupStanding& sta
       .first_ms = standing.first_ms,
       .restorable_ms = standing.restorable_ms,
       .overdue_after_ms = arguments.follow ? backups::kBehindAfterMs : overdue_after_ms(arguments),
-      .error = standing.trouble});
+      .error = standing.trouble,
+      .torn_because = public_cause_of(standing.torn_because)});
 }
 
 }  // namespace

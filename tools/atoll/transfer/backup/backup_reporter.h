@@ -14,6 +14,7 @@ namespace atolldb::tools::backup {
 struct BackupStanding {
   uint64_t first_ms = 0, restorable_ms = 0;
   std::string trouble = {};
+  std::string torn_because = {};  // This is empty if the latest backup is a snapshot.
 };
 
 // Returns a text that names no key, because users who may read no keys can read the status.

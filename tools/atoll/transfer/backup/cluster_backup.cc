@@ -166,6 +166,8 @@ Status run_start(const Arguments& arguments) {
   if (Status copied = await_copies(arguments, *cluster, *version); !copied) return copied;
   const auto folder = await_first_backup(*cluster, setting->location, *version);
   if (!folder) return folder.error();
+  if (folder->value("torn", false))
+    arguments.warn("the first backup is no snapshot: " + folder->value("torn_because", ""));
   if (arguments.json)
     std::cout << folder->dump() << "\n";
   else

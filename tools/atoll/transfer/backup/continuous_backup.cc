@@ -348,7 +348,8 @@ class Recording {
     send_standing(arguments_, cluster_,
                   {.first_ms = first_ms_,
                    .restorable_ms = has_saved ? metrics_.restorable_ms.value_or(0) : 0,
-                   .trouble = trouble()});
+                   .trouble = trouble(),
+                   .torn_because = metrics_.last_success ? metrics_.last_success->header.torn_because : ""});
   }
 
   const Arguments& arguments_;

@@ -26,7 +26,8 @@ Status back_up_once(const Arguments& arguments, bool is_first) {
   metrics.note(backup);
   // A mistake in the command line must not leave a finding in the status.
   if (backup)
-    report_standing(arguments, {.restorable_ms = backup->summary.ended_ms});
+    report_standing(arguments,
+                    {.restorable_ms = backup->summary.ended_ms, .torn_because = backup->header.torn_because});
   else if (!is_first)
     report_standing(arguments, {.trouble = public_text_of(backup.error())});
   Status recorded = write_metrics_file(arguments, metrics);
@@ -39,6 +40,7 @@ Status back_up_once(const Arguments& arguments, bool is_first) {
 
 // A failure of the first backup ends the command, because it usually means a mistake in the command line.
 Status run_backup(const Arguments& arguments) {
+  limit_all_temporary_files();  // A node may keep its data on the same disk.
   if (arguments.follow) return run_continuous_backup(arguments);
   lower_priority(arguments.nice);
   auto began = std::chrono::steady_clock::now();

@@ -51,6 +51,7 @@ Result<Encryption> encryption_of_dump(const Arguments& arguments, const Cluster&
 
 void note_if_torn(const Arguments& arguments, const ChangesRead& state, Header& header) {
   header.is_torn = !state.torn_because.empty();
+  header.torn_because = state.torn_because;
   if (header.is_torn) arguments.warn("cannot take a snapshot: " + state.torn_because);
 }
 
@@ -84,8 +85,8 @@ Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, 
   // The feed of nodes without the exact form lacks values that their dumps have.
   auto snapshot = header.is_exact ? take_snapshot(arguments, cluster) : Snapshot();
   if (!snapshot) return snapshot.error();
-  if (snapshot->keys && arguments.path != "-" && !is_in_bucket(arguments.path)) {
-    // The backup shares its disk with the snapshot's temporary files, and may fit only without them.
+  if (snapshot->keys && arguments.path != "-") {
+    // A local backup file, or the temporary file for a large key, may fit only without the snapshot's files.
     auto written = write_keys(arguments, cluster, out, header, parent, *encryption, std::move(*snapshot));
     if (written || written.error().code != Errc::full || !out.truncate()) return written;
     *snapshot = Snapshot{std::nullopt, {.torn_because = written.error().message}};
@@ -94,20 +95,28 @@ Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, 
                     std::move(*snapshot));
 }
 
-// Fails with Errc::not_found before it writes anything if the feed cannot serve.
+// Fails with Errc::not_found before it writes anything if the feed cannot serve, or if the sorter has no
+// room.
 Result<Envelope> write_from_feed(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
                                  const Envelope& parent, uint64_t full_bytes) {
+  const auto error_of_sorter = [](const Error& error) {
+    return Error{error.code == Errc::full ? Errc::not_found : error.code, error.message};
+  };
   ChangeSorter sorter(arguments.path);
   auto read =
       read_changes_since(arguments, cluster, parent.header.cursors, kFeedBytesMin + full_bytes, sorter);
-  if (!read) return read.error();
+  if (!read) return error_of_sorter(read.error());
   note_if_torn(arguments, *read, header);
   header.parent = parent.summary.sha256;
   header.from_feed = true;
   BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), nullptr, {},
                       {arguments.recipients});
-  if (Status written = sorter.drain([&writer](Line&& line) { return writer.add(line); }); !written)
-    return written.error();
+  bool has_begun = false;
+  const Status written = sorter.drain([&](Line&& line) {
+    has_begun = true;
+    return writer.add(line);
+  });
+  if (!written) return has_begun ? written.error() : error_of_sorter(written.error());
   return writer.finish(read->ended_ms, std::move(read->token), read->read_ms);
 }
 
@@ -150,8 +159,10 @@ Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, 
   if (arguments.full) return full();
   const size_t last = folder.entries().size() - 1;
   const auto first = folder.first_of_chain(last);
+  if (first && folder.is_worn_out(*first)) return full();
+  if (const Status readable = folder.probe_newest_chain(); !readable)
+    return is_store_failure(readable.error()) ? readable.error() : full_because(readable.error());
   if (!first) return full_because(first.error());
-  if (folder.is_worn_out(*first)) return full();
   auto parent_file = BackupFile::open_unchecked(folder.entries()[last].path);
   if (!parent_file) return full_because(parent_file.error());
   const Envelope parent = parent_file->envelope();

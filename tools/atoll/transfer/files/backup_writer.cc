@@ -207,4 +207,19 @@ Result<Envelope> BackupWriter::finish(uint64_t ended_ms, Bytes token, uint64_t r
   return envelope_;
 }
 
+Result<Bytes> compress_block(BytesView block) {
+  Bytes frame(ZSTD_compressBound(block.size()), '\0');
+  const size_t bytes =
+      ZSTD_compress(frame.data(), frame.size(), block.data(), block.size(), kCompressionLevel);
+  if (ZSTD_isError(bytes) != 0)
+    return {Errc::io, std::string("cannot compress: ") + ZSTD_getErrorName(bytes)};
+  frame.resize(bytes);
+  return frame;
+}
+
+bool decompress_block(BytesView frame, size_t bytes, Bytes& block) {
+  block.resize(bytes);
+  return ZSTD_decompress(block.data(), bytes, frame.data(), frame.size()) == bytes;
+}
+
 }  // namespace atolldb::tools::backup

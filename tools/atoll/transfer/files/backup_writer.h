@@ -76,4 +76,9 @@ class BackupWriter {
   Spool held_;
 };
 
+// Compresses a block of a temporary file as the lines of a backup are compressed.
+Result<Bytes> compress_block(BytesView block);
+// Returns false unless the frame holds exactly `bytes` bytes.
+bool decompress_block(BytesView frame, size_t bytes, Bytes& block);
+
 }  // namespace atolldb::tools::backup

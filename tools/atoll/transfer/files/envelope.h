@@ -47,7 +47,8 @@ struct Header {
   bool is_exact = true;       // The file has format 4 or 5.
   DatabaseSet left_out = {};  // These databases were caches, and the backup says nothing about their keys.
   bool is_torn = false;  // The keys show different moments, although the backup has tried for a snapshot.
-  bool is_segmented = false;  // This unencrypted increment was compared with its parent's index.
+  bool is_segmented = false;      // This unencrypted increment was compared with its parent's index.
+  std::string torn_because = {};  // No file stores this field, so only the backup's writer knows it.
 
   bool is_full() const { return parent.empty(); }
   bool is_encrypted() const { return !seal.empty(); }

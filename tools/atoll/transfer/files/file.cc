@@ -5,13 +5,19 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include <atomic>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <map>
+#include <mutex>
+#include <utility>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/human_bytes.h"
+#include "tools/atoll/transfer/files/backup_writer.h"
 #include "tools/atoll/transfer/files/location.h"
 #include "tools/atoll/transfer/files/s3_object.h"
 
@@ -21,6 +27,8 @@ namespace {
 constexpr size_t kCopyBytes = 256u << 10, kWriteBackBytes = 256u << 10;
 constexpr size_t kSpoolBlockBytes = 4u << 20;
 constexpr int kRecordLengthBytes = 4;
+
+std::atomic<bool> limits_all_temporary_files = false;
 
 // Whether the failed call is to be repeated. An inherited pipe may be non-blocking.
 bool may_repeat_call(int fd, short event) {
@@ -34,9 +42,10 @@ std::string path_of_descriptor(const Descriptor& file) {
 }
 
 // Some network file systems report no size, and are taken to have room.
-bool has_free_bytes(const Descriptor& file, uint64_t bytes) {
+uint64_t free_bytes_beside(const Descriptor& file) {
   struct statvfs disk {};
-  return ::fstatvfs(file.get(), &disk) != 0 || disk.f_blocks == 0 || disk.f_bavail * disk.f_frsize >= bytes;
+  return ::fstatvfs(file.get(), &disk) != 0 || disk.f_blocks == 0 ? UINT64_MAX
+                                                                  : disk.f_bavail * disk.f_frsize;
 }
 
 Status visit_records(BytesView block, const std::function<Status(BytesView)>& visit) {
@@ -49,6 +58,32 @@ Status visit_records(BytesView block, const std::function<Status(BytesView)>& vi
 }
 
 }  // namespace
+
+// Counts one file's bytes, for as long as the file exists, in the total of the temporary files on its disk.
+class TemporarySpace {
+ public:
+  explicit TemporarySpace(dev_t disk) : total_(total_on(disk)) {}
+  TemporarySpace(const TemporarySpace&) = delete;
+  TemporarySpace& operator=(const TemporarySpace&) = delete;
+  ~TemporarySpace() { total_ -= own_; }
+
+  uint64_t total() const { return total_; }
+  void set_own(uint64_t bytes) { total_ += bytes - std::exchange(own_, bytes); }
+
+ private:
+  // The totals are never destroyed, because other threads may use them while the process exits.
+  static std::atomic<uint64_t>& total_on(dev_t disk) {
+    static std::mutex mutex;
+    static auto* const totals = new std::map<dev_t, std::atomic<uint64_t>>();
+    const std::lock_guard guard(mutex);
+    return (*totals)[disk];
+  }
+
+  std::atomic<uint64_t>& total_;
+  uint64_t own_ = 0;
+};
+
+void limit_all_temporary_files() { limits_all_temporary_files = true; }
 
 Error system_error(const std::string& verb, const std::string& name) {
   const int number = errno;
@@ -154,9 +189,13 @@ Result<File> File::temporary(const std::string& folder) {
   const std::string name = "a temporary file in " + in + (folder.empty() ? " (TMPDIR names the folder)" : "");
   std::string path = in + "/.atoll-" + std::string(6, 'X');
   Descriptor descriptor(::mkostemp(path.data(), O_CLOEXEC));
-  if (!descriptor.valid() || ::unlink(path.c_str()) != 0) return system_error("create", name);
+  struct stat status {};
+  if (!descriptor.valid() || ::unlink(path.c_str()) != 0 || ::fstat(descriptor.get(), &status) != 0)
+    return system_error("create", name);
   File file(std::move(descriptor), name);
   file.cipher_.emplace();
+  file.space_ = std::make_shared<TemporarySpace>(status.st_dev);
+  file.is_limited_ = limits_all_temporary_files;
   return file;
 }
 
@@ -184,10 +223,17 @@ Status File::read(uint64_t offset, size_t bytes, Bytes& out) const {
 Status File::write(BytesView bytes) {
   if (!descriptor_.valid()) {
     size_ += bytes.size();
-    return upload().write(bytes);
+    Status sent = upload().write(bytes);
+    has_failed_upload_ |= !sent;
+    return sent;
   }
-  if (is_limited_ && !has_free_bytes(descriptor_, size_ + 2 * bytes.size()))
-    return {Errc::full, name_ + " would take more than half of the free space"};
+  if (is_limited_)
+    if (const uint64_t free = free_bytes_beside(descriptor_), taken = space_->total();
+        free < taken + 2 * bytes.size())
+      return {Errc::full,
+              "cannot write " + name_ +
+                  ": the temporary files would together take more than half of the free space, which is " +
+                  human_bytes(static_cast<double>(free + taken)) + " without them"};
   Bytes encrypted;
   if (cipher_) {
     cipher_->apply(size_, encrypted.assign(bytes));
@@ -199,12 +245,16 @@ Status File::write(BytesView bytes) {
     if (written < 0) return system_error("write", name_);
     bytes.remove_prefix(static_cast<size_t>(written));
     size_ += static_cast<uint64_t>(written);
+    if (space_) space_->set_own(size_);
   }
   return ok();
 }
 
 Status File::truncate() {
-  if (::ftruncate(descriptor_.get(), 0) != 0 || ::lseek(descriptor_.get(), 0, SEEK_SET) != 0)
+  if (has_failed_upload_) return {Errc::io, "the upload of " + name_ + " has failed"};
+  if (!descriptor_.valid())
+    upload_.reset();
+  else if (::ftruncate(descriptor_.get(), 0) != 0 || ::lseek(descriptor_.get(), 0, SEEK_SET) != 0)
     return system_error("truncate", name_);
   size_ = written_back_ = 0;
   return ok();
@@ -237,18 +287,22 @@ Status Spool::add(BytesView record) {
     if (!file) return file.error();
     file_.emplace(std::move(*file));
   }
-  if (Status written = file_->write(block_); !written) return written;
-  blocks_.push_back(block_.size());
+  const Result<Bytes> frame = compress_block(block_);
+  if (!frame) return frame.error();
+  if (Status written = file_->write(*frame); !written) return written;
+  blocks_.push_back({frame->size(), block_.size()});
   block_.clear();
   return ok();
 }
 
 Status Spool::drain(const std::function<Status(BytesView)>& visit) {
   Status status = ok();
-  Bytes block;
+  Bytes frame, block;
   uint64_t offset = 0;
-  for (size_t i = 0; status && file_ && i < blocks_.size(); offset += blocks_[i++]) {
-    status = file_->read(offset, blocks_[i], block);
+  for (size_t i = 0; status && file_ && i < blocks_.size(); offset += blocks_[i++].compressed_bytes) {
+    status = file_->read(offset, blocks_[i].compressed_bytes, frame);
+    if (status && !decompress_block(frame, blocks_[i].bytes, block))
+      status = Error{Errc::io, file_->name() + " is damaged"};
     if (status) status = visit_records(block, visit);
   }
   if (status) status = visit_records(block_, visit);

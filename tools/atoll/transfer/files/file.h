@@ -19,7 +19,11 @@ namespace atolldb::tools::backup {
 // Describes the failure in `errno`, as in "cannot write NAME: No space left on device".
 Error system_error(const std::string& verb, const std::string& name);
 
+// Calls File::limit_to_half_of_free_space() for every temporary file that this process creates from now on.
+void limit_all_temporary_files();
+
 class ObjectWriter;
+class TemporarySpace;
 
 class File {
  public:
@@ -46,9 +50,10 @@ class File {
   // Replaces the content of `out` with exactly `bytes` bytes.
   Status read(uint64_t offset, size_t bytes, Bytes& out) const;
   Status write(BytesView bytes);
-  // Makes write() fail with Errc::full if the file would outgrow the space that remains free on its disk.
+  // Makes write() fail with Errc::full if this process's temporary files on the file's disk would together
+  // outgrow the space that remains free there. Requires: the file is temporary.
   void limit_to_half_of_free_space() { is_limited_ = true; }
-  // Empties a local draft.
+  // Empties a draft. Fails if the store has refused a part of the draft.
   Status truncate();
   // Starts writing back what was written so far, and does not wait. Otherwise sync() would write everything
   // at once, and stall the log of a node on the same disk.
@@ -67,8 +72,10 @@ class File {
   Descriptor descriptor_;
   std::string name_;
   uint64_t size_ = 0, written_back_ = 0, expected_bytes_ = 0;
-  bool is_limited_ = false;
-  std::optional<ScratchCipher> cipher_;  // Only a temporary file has it.
+  bool is_limited_ = false, has_failed_upload_ = false;
+  // Only a temporary file has these two members.
+  std::optional<ScratchCipher> cipher_;
+  std::shared_ptr<TemporarySpace> space_;
   // Without a descriptor, one of these two members does the work.
   Read read_;
   std::shared_ptr<ObjectWriter> upload_;
@@ -82,7 +89,7 @@ inline constexpr unsigned kOwnerOnly = 0600;
 // Makes the creation, renaming or removal of a folder's files durable.
 Status sync_folder(const std::string& path);
 
-// A queue of records that holds a few megabytes in memory, and the rest in a temporary file.
+// A queue of records that holds a few megabytes in memory, and the rest in a compressed temporary file.
 class Spool {
  public:
   explicit Spool(std::string folder = {}) : folder_(std::move(folder)) {}
@@ -101,9 +108,13 @@ class Spool {
   }
 
  private:
+  struct StoredBlock {
+    size_t compressed_bytes = 0, bytes = 0;
+  };
+
   std::string folder_;
   std::optional<File> file_;
-  std::vector<size_t> blocks_;  // The sizes of the blocks in the file. A block holds whole records.
+  std::vector<StoredBlock> blocks_;  // A block holds whole records.
   Bytes block_;
 };
 

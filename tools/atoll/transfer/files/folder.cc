@@ -11,6 +11,7 @@
 
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/transfer/files/envelope_list.h"
+#include "tools/atoll/transfer/files/s3_request.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -247,6 +248,16 @@ Result<Chain> Folder::open_chain(size_t index) const {
   std::vector<std::string> paths;
   for (size_t i = *first; i <= index; ++i) paths.push_back(entries_[i].path);
   return Chain::open(paths);
+}
+
+Status Folder::probe_newest_chain() const {
+  if (!is_in_bucket(path_)) return ok();
+  for (const Entry& entry : entries_ | std::views::reverse | std::views::take(kChainFilesMax)) {
+    if (const auto byte = send_to_store({.path = entry.path, .range = "0-0", .is_probe = true}); !byte)
+      return byte.error();
+    if (begins_chain(entry)) break;
+  }
+  return ok();
 }
 
 bool Folder::is_worn_out(size_t first) const {

@@ -50,6 +50,9 @@ class Folder {
   // Checks the links of the entry's chain, and returns the index of its full backup.
   Result<size_t> first_of_chain(size_t index) const;
   Result<Chain> open_chain(size_t index) const;
+  // In a bucket, reads one byte of each file of the newest chain, because the envelopes come from caches. If
+  // is_store_failure() holds for the error, the chain may be intact.
+  Status probe_newest_chain() const;
   // Returns whether the newest chain, which begins at `first`, is long or has increments that outweigh its
   // full backup. The next backup should then be a full one.
   bool is_worn_out(size_t first) const;

@@ -84,7 +84,7 @@ class StoreClient {
       until_ns = std::min(until_ns, (attempt.reply.moved_at + repeated_for).ns);
       if (!failure.may_pass || monotonic_now().ns >= until_ns) {
         if (failure.may_pass && request.is_retried) gave_up_ns_ = monotonic_now().ns;
-        return {failure.code, failure.cause};
+        return {failure.may_pass && request.is_probe ? Errc::unavailable : failure.code, failure.cause};
       }
       sleep_for(Duration::millis(pause_ms));
     }

@@ -23,6 +23,7 @@ struct S3Request {
   std::string_view root = {};  // The reply must be a whole XML document with this root.
   bool is_listing = false;     // The request goes to the bucket, and the key appears only in errors.
   bool is_retried = true;
+  bool is_probe = false;  // Every failure that may pass yields Errc::unavailable.
 };
 
 struct S3Reply {
