@@ -11,7 +11,7 @@ RULES = [
      re.compile(r"resp/transactions/|\b(?:Execution|Transaction|LockedGroups|SharedCommits|Control::exec|Way::exec)\b"),
      "a way of way.h"),
     ("region/resp/commands/",
-     re.compile(r"resp/connection/|\b(?:may_split|calls_each_group|is_part|is_patient|paused_for|wants_isolation|"
+     re.compile(r"resp/connection/|\b(?:Attempt|is_part|is_patient|paused_for|wants_isolation|"
                 r"forgoes_isolation|delays_pipeline)\b"),
      "a function that Conversation offers to handlers"),
 ]

@@ -69,7 +69,7 @@ class Port(HouseTest):
 
     def test_a_handler_does_not_read_how_it_is_driven(self):
         self.accepted(port_test.check, {"region/resp/commands/a.cc": "c.want_isolation();"})
-        self.refused(port_test.check, {"region/resp/commands/a.cc": "if (c.may_split) return;"}, "found may_split")
+        self.refused(port_test.check, {"region/resp/commands/a.cc": "if (c.is_part) return;"}, "found is_part")
 
 
 class Built(HouseTest):

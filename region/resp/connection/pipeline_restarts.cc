@@ -5,7 +5,7 @@
 
 #include "region/request/refusals.h"
 #include "region/resp/connection/pipeline.h"
-#include "region/resp/dispatch/one_group.h"
+#include "region/resp/dispatch/fallback.h"
 
 namespace atolldb::resp {
 
@@ -96,7 +96,7 @@ void Pipeline::answer_beside_splits(uint32_t slot, uint32_t number, Response&& r
   };
   const Conversation* conversation = running(slot);
   const std::optional<uint32_t> part = order_.original_number(number);
-  if (conversation != nullptr && part && splits_after(*conversation, response) && !order_.is_bundle(number) &&
+  if (conversation != nullptr && part && falls_back(*conversation, response) && !order_.is_bundle(number) &&
       region::is_transaction(conversation->op_of(*part))) {
     splits_[slot].refused.push_back(number);
     deliver(slot, *part, std::move(response), asked);

@@ -137,7 +137,7 @@ void Pipeline::take_asked(uint32_t number, std::vector<Asked>& asked) {
   Slot& slot = slots_[number - first_slot_];
   Conversation& outer = *slot.run.conversation();
   Conversation& conversation = outer.active();
-  region::Allowance* limits = conversation.calls_each_group ? nullptr : session_.seat.limits();
+  region::Allowance* limits = conversation.attempt == Attempt::each_group ? nullptr : session_.seat.limits();
   const bool is_ordered = !slot.is_exclusive && slot.open_read == OpenRead::none && !conversation.renewals &&
                           !looks_at_all_keys(all_commands()[slot.command]) &&
                           !(conversation.is_past_first_question() && splits_.contains(number));

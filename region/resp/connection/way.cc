@@ -128,8 +128,13 @@ void begin_way(Way way, const Command& command, const std::vector<BytesView>& wo
   if (way == Way::lone) return c.run(run_lone(c, node, transaction_of(command, words, *node.room)));
   if (way == Way::exec) return c.run(run_exec(c, node));
   if (way == Way::joined_exec) return c.run(run_joined_exec(c, node));
-  if (way == Way::group || way == Way::joined) return run.begin(command, node, RunsOn::coordinator);
-  c.calls_each_group = c.may_split = way == Way::each_group;
+  if (way == Way::group || way == Way::joined) {
+    c.counts_lookups = command.has(Command::kReadOnly);
+    if (!c.session->write_checks.empty()) return c.run(run_checked(c, node));
+    if (node.cluster_has(Ability::format_15)) c.attempt = Attempt::group;
+    return c.run(run_at_coordinator(c, node));
+  }
+  if (way == Way::each_group) c.attempt = Attempt::each_group;
   Call call{Words<BytesView>(words), *c.session, node, c.random, c.reply};
   run.begin(command, call, RunsOn::port);
 }

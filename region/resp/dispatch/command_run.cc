@@ -1,7 +1,5 @@
 #include "region/resp/dispatch/command_run.h"
 
-#include "region/resp/dispatch/one_group.h"
-
 namespace atolldb::resp {
 
 size_t task_bytes(const Command& command, const std::vector<BytesView>& words) {
@@ -68,16 +66,7 @@ void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
   c.is_in_group = site == RunsOn::write_buffer;
   c.counts_lookups = command.has(Command::kReadOnly);
   c.is_buffered = site == RunsOn::locked_keys;
-  if (site != RunsOn::coordinator) return c.run(command.routine(c, node));
-  if (!c.session->write_checks.empty()) return c.run(run_checked(c, node));
-  // Only a removal that has joined a pipeline (Way::joined) runs here with one key.
-  const bool removes_items = command.has(Command::kWrite) && !may_name_several_keys(command) &&
-                             !command.has(Command::kPops | Command::kBlocks | Command::kOnConsumers) &&
-                             (command.is_in("sorted-set") || command.is_in("stream"));
-  const bool deletes_keys = command.has(Command::kEachKey) && command.has(Command::kClears);
-  c.may_split =
-      (removes_items || deletes_keys || stores_from_sources(command)) && node.cluster_has(Ability::format_15);
-  c.run(run_at_coordinator(c, node));
+  c.run(command.routine(c, node));
 }
 
 }  // namespace atolldb::resp

@@ -12,9 +12,8 @@
 namespace atolldb::resp {
 
 // The requests of a script or transaction run on a `write_buffer` at their coordinator, or reach the buffers
-// of `locked_keys` from the port (locked_groups.h). With `coordinator`, the port forwards the command
-// (one_group.h).
-enum class RunsOn : uint8_t { port, write_buffer, locked_keys, coordinator };
+// of `locked_keys` from the port (locked_groups.h).
+enum class RunsOn : uint8_t { port, write_buffer, locked_keys };
 
 // Estimates the memory of a command's task: its arguments, and one request and response for each or for all.
 size_t task_bytes(const Command& command, const std::vector<BytesView>& words);
@@ -34,7 +33,7 @@ class CommandRun {
                      Prng& random, Hold&& hold);
   // Afterwards, the command has a conversation(), has left its only request in `call`, or has replied.
   void begin(const Command& command, Call& call, RunsOn site);
-  // Begins a coroutine or a forwarded command, neither of which needs a Call. Requires: open().
+  // Begins a coroutine, which needs no Call. Requires: open().
   void begin(const Command& command, const Node& node, RunsOn site);
   // Returns nullptr unless a coroutine runs the command.
   Conversation* conversation() const { return conversation_.get(); }

@@ -157,7 +157,7 @@ void Conversation::bound(const region::Request& request, region::Response& respo
   const size_t bytes = bytes_of_values(response), held = bytes + response.values.size() * kApartBytes;
   answer_bytes_ += bytes;
   // The reply of a group has a header for each value, which is no part of the limit.
-  const size_t header_bytes = calls_each_group ? kValueHeaderBytesMax * words.size() : 0;
+  const size_t header_bytes = attempt == Attempt::each_group ? kValueHeaderBytesMax * words.size() : 0;
   if (answer_bytes_ > limit_of(SizeLimit::read_bytes, read_bytes_max()) + header_bytes ||
       hold_.bytes() - command_bytes_ + held > held_bytes_max()) {
     response = region::rejected(Errc::too_large, why_too_large());

@@ -44,6 +44,9 @@ struct WatchedKeys;
 enum class EntryKind : uint8_t { none, script, list_move, message, first_own };
 inline constexpr size_t kEntryKinds = 15;
 
+// Names the forms in which a single command tries to be atomic, and from which it may fall back (fallback.h).
+enum class Attempt : uint8_t { none, group, each_group, lone };
+
 class Conversation {
   const std::vector<Bytes> command_;
 
@@ -73,8 +76,7 @@ class Conversation {
   Writer reply;
   // If true, each request names its own database. Otherwise the connection's database is used.
   bool names_databases = false;
-  bool may_split = false;         // The command goes on key by key, or in portions, if it exceeds one update.
-  bool calls_each_group = false;  // See each_group.h.
+  Attempt attempt = Attempt::none;
   bool is_in_group = false;       // The command runs at a coordinator, as part of a transaction.
   bool is_part = false;           // The command runs at the port, as a step of a transaction or a fallback.
   bool has_run = false;           // Even an error in the reply means that the command ran, as in a script.

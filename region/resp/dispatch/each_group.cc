@@ -9,6 +9,7 @@
 #include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
+#include "region/resp/dispatch/fallback.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/transaction.h"
 
@@ -150,7 +151,7 @@ Task<std::vector<Response>> call_groups(Conversation& c, const Node& node, std::
     Part& part = parts[i];
     if (!part.call) {
       responses[part.keys.front()] = std::move(answers[i]);
-    } else if (splits_after(c, answers[i]) && !c.has_read_too_much()) {
+    } else if (falls_back(c, answers[i]) && !c.has_read_too_much()) {
       split_keys.insert(split_keys.end(), part.keys.begin(), part.keys.end());
     } else {
       const Response whole = co_await complete_reply(c, *part.call, std::move(answers[i]));
@@ -185,8 +186,8 @@ bool repeats_one_of_its_groups(const Command& command, std::span<const BytesView
 }
 
 Task<std::vector<Response>> ask_each_group(Conversation& c, const Node& node, std::vector<Request> requests) {
-  return c.calls_each_group ? call_groups(c, node, std::move(requests))
-                            : ask_each_key(c, std::move(requests));
+  return c.attempt == Attempt::each_group ? call_groups(c, node, std::move(requests))
+                                          : ask_each_key(c, std::move(requests));
 }
 
 }  // namespace atolldb::resp

@@ -16,7 +16,7 @@ namespace atolldb::resp {
 bool repeats_one_of_its_groups(const Command& command, std::span<const BytesView> words, uint8_t database,
                                const Placement& placement);
 
-// Works like Conversation::ask_all(), and calls the groups if Conversation::calls_each_group is set.
+// Works like Conversation::ask_all(), and calls the groups in an Attempt::each_group.
 // Requires: each request is that of the command's key with the same index.
 Task<std::vector<Response>> ask_each_group(Conversation& c, const Node& node, std::vector<Request> requests);
 

@@ -7,6 +7,7 @@
 #include "region/request/request_own_keys.h"
 #include "region/request/write_checks.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/fallback.h"
 #include "region/resp/dispatch/script_call.h"
 #include "region/resp/protocol/script_digest.h"
 
@@ -92,23 +93,13 @@ void write_last_reply(Conversation& c, Response&& response) {
   c.output.append(std::move(reply));
 }
 
-bool splits_after(const Conversation& c, const Response& response) {
-  if (!c.may_split || response.outcome != region::Outcome::rejected) return false;
-  if (response.code != Errc::full) return response.code == Errc::too_large;
-  // A full disk may still have room for the portions of a removal from one key, or for single deletes.
-  const Command& command = *find_command(c.words.front());
-  return c.calls_each_group ? command.has(Command::kClears) : !may_name_several_keys(command);
-}
-
-// A refused command goes on as Way::direct, as a lone command does (lone_command.h). The delete of a single
-// key has no size limit (rule 90), and neither has a removal in portions.
 Task<> run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
   // The rights have been checked, and the user may only read some of the keys.
   const region::Who user = std::exchange(c.who, region::kNodeItself);
   Response response = co_await c.ask_replies(call);
   c.who = user;
-  if (!splits_after(c, response)) co_return write_last_reply(c, std::move(response));
+  if (!falls_back(c, response)) co_return write_last_reply(c, std::move(response));
   c.is_part = true;
   co_await find_command(c.words.front())->routine(c, node);
 }

@@ -29,8 +29,7 @@ GroupCall call_on_keys(const Conversation& c, const Node& node, const std::vecto
 GroupCall call_of_command(const Conversation& c, const Node& node);
 // Passes on the last reply of such a transaction, or its failure.
 void write_last_reply(Conversation& c, Response&& response);
-// Returns whether the command goes on in several requests after this response to its call of a group.
-bool splits_after(const Conversation& c, const Response& response);
+// A command that falls back goes on as its own task at the port.
 Task<> run_at_coordinator(Conversation& c, const Node& node);
 // Runs the command with its session's write checks (rule 58), or refuses the command.
 Task<> run_checked(Conversation& c, const Node& node);

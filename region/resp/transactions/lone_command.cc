@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "region/resp/dispatch/fallback.h"
 #include "region/resp/dispatch/nested_command.h"
 #include "region/resp/transactions/execution.h"
 
@@ -13,15 +14,6 @@ namespace {
 
 // The second attempt follows the first at once. Each further attempt waits for the connection's next tick.
 constexpr int kLoneAttemptsMax = 12;
-
-// A full disk may still have room for the portions of a removal. A commit across groups stays atomic.
-bool may_fall_back(const Execution& failed, const QueuedCommand& queued) {
-  const ErrorCode code = failed.error().code;
-  const bool is_too_large = code == ErrorCode::too_large || code == ErrorCode::not_offered ||
-                            (code == ErrorCode::full && key_use(*queued.command) == KeySpec::kRemoves);
-  return is_too_large && !failed.has_two_phases() &&
-         !queued.command->has(Command::kIsolated | Command::kOneGroup, queued.views());
-}
 
 bool is_error_of_region(ErrorCode code) {
   using enum ErrorCode;
@@ -53,7 +45,9 @@ Task<> run_lone(Conversation& c, const Node& node, std::shared_ptr<const Transac
       co_await execution.run(c, c.output);
       c.has_lost_writes = execution.has_lost_writes();
       if (!execution.has_failed_without_effect()) co_return;
-      is_atomic = !may_fall_back(execution, queued);
+      // A commit across groups stays atomic.
+      is_atomic = execution.has_two_phases() ||
+                  !falls_back(*queued.command, queued.views(), Attempt::lone, execution.error().code);
       if (!is_atomic) continue;
       if (execution.error().code != ErrorCode::busy || is_last) co_return c.reply.error(execution.error());
     } else {
