@@ -1,6 +1,7 @@
 // A process that preloads this library (LD_PRELOAD) has a wall clock that a test can set. The file that
-// ATOLL_CLOCK_SHIFT names holds the seconds to add, as one 64-bit integer. If ATOLL_BOOT_ID is set, that file
-// replaces the kernel's boot id, so that a restart looks like a reboot.
+// ATOLL_CLOCK_SHIFT names holds the seconds to add, as one 64-bit integer. A second integer may add
+// nanoseconds. If ATOLL_BOOT_ID is set, that file replaces the kernel's boot id, so that a restart looks like
+// a reboot.
 
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -31,7 +32,11 @@ extern "C" int clock_gettime(clockid_t clock, timespec* time) noexcept {
   const char* path = clock == CLOCK_REALTIME ? std::getenv("ATOLL_CLOCK_SHIFT") : nullptr;
   if (status != 0 || path == nullptr) return status;
   static const int kFile = open(path, O_RDONLY | O_CLOEXEC);
-  int64_t seconds = 0;
-  if (pread(kFile, &seconds, sizeof seconds, 0) > 0) time->tv_sec += seconds;
+  constexpr int64_t kNsOfSecond = 1'000'000'000;
+  int64_t shift[2] = {};
+  if (pread(kFile, shift, sizeof shift, 0) <= 0) return 0;
+  const int64_t ns = time->tv_nsec + shift[1];
+  time->tv_sec += shift[0] + ns / kNsOfSecond;
+  time->tv_nsec = ns % kNsOfSecond;
   return 0;
 }

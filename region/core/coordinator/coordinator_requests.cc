@@ -38,6 +38,7 @@ struct Coordinator::Handlers {
     answer_watch(self.term_, self.reads_, request, to, deadline);
   }
   void settle() const {
+    if (self.scheduler_.cuts().delay_apply(request, to, deadline)) return;
     const auto admit = [this](BytesView update) { return self.incoming_.enter({{}, {}, update}); };
     self.scheduler_.records().settle(request, to, deadline, std::cref(admit));
     self.scheduler_.run_released();

@@ -83,6 +83,12 @@ bool IncomingUpdates::enter(const Entry& entry) {
   }
   has_deferred_ = partition.data().has_half_merged_key(*delta);
   if (has_deferred_) return false;
+  // A cut of the feed must not show a removal without its prerequisites, or a late part of a transaction.
+  const bool is_part = (crdt::has_prerequisites(entry.delta) && !canary("cut_ignores_arrivals")) ||
+                       carries_own_record(term_.node, *delta);
+  has_deferred_ =
+      is_part && waits_.blocks_writes() && !partition.staging.is_merging() && !canary("arrival_passes_hold");
+  if (has_deferred_) return false;
   Entry in = entry;
   in.stamp = term_.next_stamp();
   in.epoch = in.verdict == Verdict::none ? Epoch{} : term_.epoch;
@@ -92,10 +98,7 @@ bool IncomingUpdates::enter(const Entry& entry) {
     if (partition.conditional.waits(delta->dot())) return true;
     term_.verdicts.judge_late(in, *delta);
   }
-  // A cut of the feed must not show a removal without its prerequisites, or a late part of a transaction.
-  if ((crdt::has_prerequisites(entry.delta) && !canary("cut_ignores_arrivals")) ||
-      carries_own_record(term_.node, *delta))
-    cuts_.begin_part(in.stamp);
+  if (is_part) cuts_.begin_part(in.stamp);
   const Merged merged = commit({delta->key, delta->dot(), in, &*delta});
   if (merged == Merged::merged && entry.pending() && in.verdict == Verdict::superseded)
     ++term_.work.counted.superseded;

@@ -5,6 +5,7 @@
 #include "crdt/base/canary.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/change_entries.h"
+#include "region/request/request_commit.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::region {
@@ -15,6 +16,9 @@ constexpr size_t kCutsOfPartitionMax = 4;
 constexpr size_t kCutPagesMax = 256, kCutBytesMax = 8U << 20;
 // A transaction normally ends within two commits.
 constexpr Duration kOpenPartsAwaitedFor = Duration::seconds(1);
+constexpr size_t kHoldsOfPartitionMax = 16, kDelayedAppliesMax = 4'096;
+// After a long time without holds, the holds may exceed their share by this much.
+constexpr Duration kHoldCredit = Duration::seconds(1);
 
 // The caller of begin_part() may be in the middle of a write, which goes on with its own time.
 class KeptTime {
@@ -31,7 +35,72 @@ class KeptTime {
   crdt::Replica& data_;
   const uint64_t time_ms_, passed_ms_;
 };
+
+// The reader of a whole database holds only one partition, so its cut may precede an acknowledged decision of
+// another partition. Its barrier takes every open part, because all of them have begun before the hold.
+bool belongs_to_cut(const NodeState& node, const ChangeQuery& query, crdt::Hlc stamp) {
+  return stamp <= query.cut ||
+         (query.hold.ends != 0 && query.database && node.topology.placement.is_whole(*query.database) &&
+          !canary("sole_hold_omits_parts"));
+}
 }  // namespace
+
+// -- Holds
+
+// Holds that overlap are charged only once, and a hold that ends early gets a refund.
+Instant FeedCuts::repaid_if_held_until(Instant until) const {
+  const Instant now = term_.now();
+  return std::max(repaid_at_, now) + (until - std::max(held_until_, now)) * kHoldShare;
+}
+
+void FeedCuts::block_writes() {
+  Instant until = term_.now();
+  for (const Hold& hold : holds_) until = std::max(until, hold.until);
+  repaid_at_ = repaid_if_held_until(until);
+  held_until_ = until;
+  if (!canary("write_passes_hold")) waits_.block_writes_until(until);
+}
+
+void FeedCuts::drop_expired_holds() {
+  if (!canary("expired_hold_counts"))
+    std::erase_if(holds_, [this](const Hold& hold) { return hold.until <= term_.now(); });
+}
+
+// Returns the hold's id, or 0 for a refusal. The coordinator chooses the id, because a delayed copy of the
+// request must not revive an expired hold.
+uint64_t FeedCuts::begin_hold(uint32_t ms) {
+  drop_expired_holds();
+  const Instant until = term_.now() + Duration::millis(std::min(ms, kHoldMsMax));
+  const bool exceeds_share =
+      until > held_until_ && repaid_if_held_until(until) > term_.now() + kHoldCredit * kHoldShare;
+  if ((exceeds_share && !canary("holds_have_no_share")) || holds_.size() >= kHoldsOfPartitionMax) return 0;
+  holds_.push_back({term_.work.prng.next() | 1, until});
+  block_writes();
+  return holds_.back().id;
+}
+
+// Returns whether the hold has lasted until now.
+bool FeedCuts::end_hold(uint64_t id) {
+  drop_expired_holds();
+  if (std::erase_if(holds_, [id](const Hold& hold) { return hold.id == id; }) == 0) return false;
+  block_writes();
+  return true;
+}
+
+// The deciding partition may have closed its cut already, so the part could be too late for this partition's
+// cut. A refusal would cost the transaction's removals their prerequisites.
+bool FeedCuts::delay_apply(const Request& request, const ReplyTo& to, Instant deadline) {
+  if (!waits_.blocks_writes() || SettleActionArg::of(request) != SettleAction::apply ||
+      applies_.size() >= kDelayedAppliesMax || canary("apply_passes_hold"))
+    return false;
+  applies_.push_back({request, to, deadline});
+  return true;
+}
+
+void FeedCuts::resume_applies(const KeyWaits::Execute& execute) {
+  if (applies_.empty() || waits_.blocks_writes()) return;
+  for (const Apply& apply : std::exchange(applies_, {})) execute(apply.request, apply.to, apply.deadline);
+}
 
 // -- Requests
 
@@ -52,10 +121,19 @@ bool FeedCuts::may_arm(crdt::Hlc cut) const {
 
 void FeedCuts::read(const Request& request, const ReplyTo& to, Instant deadline) {
   if (canary("late_cut_counts")) latest_ = {};
-  if (Result<ChangeQuery> query = change_query_of(request); query && may_arm(query->cut)) {
-    cuts_.push_back({request, to, deadline, std::move(*query)});
+  Result<ChangeQuery> query = change_query_of(request);
+  // This answer needs no confirmation of the epoch, because the answer to the hold's cut gets one.
+  if (query && query->hold.begins_ms != 0) {
+    Response response;
+    put_cut_state({latest_, {}, term_.next_stamp(), begin_hold(query->hold.begins_ms)}, response);
+    return term_.replies.send(to, std::move(response));
+  }
+  if (query && may_arm(query->cut)) {
+    Cut& cut = cuts_.emplace_back(Cut{request, to, deadline, std::move(*query)});
+    if (cut.query.hold.ends != 0) close_if_due(cut);
     return;
   }
+  if (query) end_hold(query->hold.ends);
   Response response = execute_read(term_.node, term_.partition, request);
   if (response.outcome == Outcome::done) put_cut_state(ordinary_state(), response);
   answer(request, to, deadline, std::move(response));
@@ -68,6 +146,7 @@ void FeedCuts::answer(const Request& request, const ReplyTo& to, Instant deadlin
 }
 
 void FeedCuts::tick() {
+  drop_expired_holds();
   for (auto cut = cuts_.begin(); cut != cuts_.end();) {
     close_if_due(*cut);
     if (cut->closed_at && !cut->awaited.empty() &&
@@ -83,10 +162,12 @@ void FeedCuts::tick() {
 }
 
 void FeedCuts::expire(Errc code, const char* why, Instant due) {
-  std::erase_if(cuts_, [&](const Cut& cut) {
-    if (cut.deadline <= due) term_.replies.reject(cut.to, code, why);
-    return cut.deadline <= due;
-  });
+  const auto reject_if_due = [&](const auto& waiting) {
+    if (waiting.deadline <= due) term_.replies.reject(waiting.to, code, why);
+    return waiting.deadline <= due;
+  };
+  std::erase_if(cuts_, reject_if_due);
+  std::erase_if(applies_, reject_if_due);
 }
 
 // The next page reports the added parts again, because the last cursor does not count them as done. The
@@ -136,7 +217,9 @@ std::optional<ChangePage> FeedCuts::read_pages(Cut& cut, ChangeQuery query) {
   }
 }
 
+// If the clock is too far behind to follow the cut's time, the hold goes on until the clock is near enough.
 void FeedCuts::close_if_due(Cut& cut) {
+  if (!cut.closed_at && cut.query.hold.ends != 0) follow_stamp(term_.node, term_.work, cut.query.cut);
   if (!cut.closed_at && term_.next_stamp() > cut.query.cut && check_is_not_merging(term_.partition))
     close(cut);
 }
@@ -145,13 +228,15 @@ void FeedCuts::close(Cut& cut) {
   const crdt::Hlc time = crdt::Hlc::from_wall(cut.query.cut.wall_ms());
   cut.closed_at = term_.now();
   cut.state = {latest_, time};
+  if (end_hold(cut.query.hold.ends)) cut.state.hold = cut.query.hold.ends;
   follow_stamp(term_.node, term_.work, cut.query.cut);
   std::optional<ChangePage> last = read_pages(cut, cut.query);
   const bool is_past = term_.next_stamp() > cut.query.cut;
   if (!last || !last->complete || !is_past) return fail(cut);
   cut.query.cursor = std::move(last->cursor);
   for (const OpenPart& part : open_parts_())
-    if (part.stamp <= cut.query.cut && !canary("cut_omits_open_parts")) cut.awaited.emplace(part.record);
+    if (belongs_to_cut(term_.node, cut.query, part.stamp) && !canary("cut_omits_open_parts"))
+      cut.awaited.emplace(part.record);
 }
 
 // Returns whether an update that `done` lacks has changed a key of the update `dot`, or may have done so.
@@ -210,8 +295,8 @@ void FeedCuts::end_part(KeyView record, crdt::Hlc stamp, const Dot& dot) {
       cut.awaited.erase(at);
     else
       continue;
-    if (stamp > cut.query.cut) continue;
-    cut.state.latest = std::max(cut.state.latest, stamp);
+    if (!belongs_to_cut(term_.node, cut.query, stamp)) continue;
+    if (stamp <= cut.query.cut) cut.state.latest = std::max(cut.state.latest, stamp);
     if (!add_part(cut, dot)) fail(cut);
   }
 }
@@ -229,6 +314,7 @@ void FeedCuts::lose_part(KeyView record) {
 // A part's log entry is never earlier than the part, and the partition's time is past all its entries.
 void FeedCuts::note_unknown_parts() {
   latest_ = std::max(latest_, term_.next_stamp());
+  if (!std::exchange(holds_, {}).empty()) block_writes();
   for (Cut& cut : cuts_)
     if (!cut.awaited.empty()) fail(cut);
 }

@@ -7,12 +7,16 @@
 //   sent
 //
 // The pages are read when the cut closes. A part that is still open then may belong to the cut, and gets a
-// page of its own when it is merged. No transaction ever waits for a cut. A cut that cannot be made fails,
-// and its pages then count as ordinary pages.
+// page of its own when it is merged. A cut that cannot be made fails, and its pages then count as ordinary
+// pages.
+//
+// No write waits for a cut, unless the reader has first asked for a *hold*. During a hold, writes and parts
+// wait. The hold ends when the reader's cut closes, or when the hold expires.
 //
 // Invariants:
 // - A part that is prepared or decided after a cut has closed gets a later timestamp than the cut.
 // - No merged part has a later timestamp than `latest_`.
+// - No write has begun since the beginning of any unexpired hold in `holds_`.
 
 #include <functional>
 #include <list>
@@ -22,6 +26,7 @@
 #include <vector>
 
 #include "region/core/commit/read_path.h"
+#include "region/core/scheduler/key_waits.h"
 #include "region/services/feed/changes.h"
 
 namespace atolldb::region {
@@ -34,10 +39,10 @@ class FeedCuts {
   };
   using OpenParts = std::function<std::vector<OpenPart>()>;
 
-  FeedCuts(Term& term, ReadPath& reads, OpenParts open_parts)
-      : term_(term), reads_(reads), open_parts_(std::move(open_parts)) {}
+  FeedCuts(Term& term, ReadPath& reads, KeyWaits& waits, OpenParts open_parts)
+      : term_(term), reads_(reads), waits_(waits), open_parts_(std::move(open_parts)) {}
 
-  bool empty() const { return cuts_.empty(); }
+  bool empty() const { return cuts_.empty() && holds_.empty() && applies_.empty(); }
   // Serves Op::changes.
   void read(const Request& request, const ReplyTo& to, Instant deadline);
   void tick();
@@ -49,6 +54,9 @@ class FeedCuts {
   // Rejects the requests that time out by `due`.
   void expire(Errc code, const char* why, Instant due);
 
+  // Returns true if the request would apply a prepared part, and now waits for the end of the holds.
+  bool delay_apply(const Request& request, const ReplyTo& to, Instant deadline);
+  void resume_applies(const KeyWaits::Execute& execute);
   // Call this before a part is logged.
   void begin_part(crdt::Hlc stamp);
   // The update `dot` has merged the part of this record, and no later update has changed its keys.
@@ -75,6 +83,21 @@ class FeedCuts {
     uint64_t added_ms = 0;   // The latest page of an open part was read at this time, or it is 0.
   };
 
+  struct Hold {
+    uint64_t id;
+    Instant until;
+  };
+  struct Apply {
+    Request request;
+    ReplyTo to;
+    Instant deadline;
+  };
+
+  uint64_t begin_hold(uint32_t ms);
+  bool end_hold(uint64_t id);
+  void drop_expired_holds();
+  Instant repaid_if_held_until(Instant until) const;
+  void block_writes();
   CutState ordinary_state() const;
   bool may_arm(crdt::Hlc cut) const;
   void close_if_due(Cut& cut);
@@ -88,9 +111,14 @@ class FeedCuts {
 
   Term& term_;
   ReadPath& reads_;
+  KeyWaits& waits_;
   const OpenParts open_parts_;
   std::list<Cut> cuts_;
   crdt::Hlc latest_;
+  std::vector<Hold> holds_;
+  std::vector<Apply> applies_;
+  // Writes wait until the first time. By the second time, the holds so far are within their share.
+  Instant held_until_{INT64_MIN}, repaid_at_{INT64_MIN};
 };
 
 }  // namespace atolldb::region

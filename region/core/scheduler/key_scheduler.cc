@@ -64,7 +64,7 @@ KeyScheduler::KeyScheduler(Term& term, Committer& committer, ReadPath& reads, Wr
       writes_(writes),
       execute_(std::move(execute)),
       waits_(term.node, term.work, term.partition, term.quorum, term.verdicts, term.replies),
-      cuts_(term, reads, [this] { return records_.open_parts(); }),
+      cuts_(term, reads, waits_, [this] { return records_.open_parts(); }),
       records_(term, waits_, committer, writes, reads, cuts_),
       snapshot_reads_(term.node, term.work, term.partition, term.replies) {}
 
@@ -77,6 +77,7 @@ bool KeyScheduler::take(const Request& request, const ReplyTo& to, Instant deadl
 }
 
 void KeyScheduler::run_ready() {
+  cuts_.resume_applies(execute_);
   waits_.run(execute_);
   run_due();
 }

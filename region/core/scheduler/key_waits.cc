@@ -9,6 +9,7 @@
 #include "region/core/operations/reply_sizes.h"
 #include "region/core/scheduler/key_batch.h"
 #include "region/core/state/patience.h"
+#include "region/services/feed/changes.h"
 
 namespace atolldb::region {
 
@@ -119,6 +120,11 @@ void KeyWaits::begin_gathering(KeyView key) {
     work_.scripts.add_timed(*until, {.partition = partition_.id, .key = {}, .only_wakes = true});
 }
 
+void KeyWaits::block_writes_until(Instant until) {
+  if (std::exchange(writes_blocked_until_, until) != until)
+    work_.scripts.add_timed(until, {.partition = partition_.id, .key = {}, .only_wakes = true});
+}
+
 bool KeyWaits::try_open() {
   if (verdicts_.all_were_held()) return true;
   if (!verdicts_.all_held()) return false;
@@ -133,8 +139,10 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
                       !(canary("inquiry_passes_pending") && is_inquiry(request));
   const bool queued = !waiting_.empty() && is_behind_others(request, stale);
   const uint64_t ticket = resumed_ticket_ != 0 ? resumed_ticket_ : ++last_ticket_;
-  const bool held_back =
-      locks_.blocks({request, ticket}) || is_held_back(request) || lacks_room(request, ticket);
+  // The transactions that have locks may be waiting for the end of the barrier.
+  const bool is_locked =
+      locks_.blocks({request, ticket}) && (!is_of_barrier(request) || canary("barrier_awaits_locks"));
+  const bool held_back = is_locked || is_held_back(request) || lacks_room(request, ticket);
   const bool free = !behind && !queued && !held_back && try_open();
   const bool paused = free && waits_for_replies(request, to);
   if (free && !paused && !runs_on_draft(request.op)) {
@@ -198,10 +206,10 @@ bool KeyWaits::admit(const Request& request, const ReplyTo& to) {
   return true;
 }
 
-// Returns whether the key has a conditional write, transaction or merge under way, which no write may pass.
+// Returns whether the key has a conditional write, transaction, merge or barrier, which no write may pass.
 bool KeyWaits::is_key_busy(const Request& request) const {
   return partition_.conditional.waits_for(request.key) || locks_.blocks_weak_write(request.key) ||
-         partition_.awaits_merge(request);
+         partition_.awaits_merge(request) || blocks_writes();
 }
 
 bool KeyWaits::lets_weak_pass(const Request& request) const {

@@ -7,7 +7,7 @@
 //   coordinator could not tell what came before it.
 // - W replicas do not have the election's decisions on pending conditional writes (verdicts) yet. A read of
 //   all keys also waits until the writes that the election has upheld are applied.
-// - It writes, and too few replicas are up.
+// - It writes, and too few replicas are up, or a backup's barrier holds the partition (feed_cuts.h).
 // - It is a batched write, script or transaction, and so runs on a private copy of its key (a draft). It also
 //   waits until this region's updates of the key are committed. A paused request stays at the head.
 // - One of its keys is kept for others (key_locks.h).
@@ -118,6 +118,9 @@ class KeyWaits {
   }
   // Makes the next run() check the requests that wait for replicas, for a lock or for a merge.
   void release_held_back() { released_.insert(released_.end(), held_back_.begin(), held_back_.end()); }
+  // No write runs before this time, which replaces the time of the previous call.
+  void block_writes_until(Instant until);
+  bool blocks_writes() const { return node_.now.monotonic < writes_blocked_until_; }
   // Shortens the timeouts of requests that wait for replicas, because the quorum is unreachable (cut_off.h).
   void shorten_deadlines();
   // Drops the paused scripts, which have had no effect, so that they do not delay a handover. They and the
@@ -205,7 +208,8 @@ class KeyWaits {
   // The first call that returns true schedules all waiting keys for the next run().
   bool try_open();
   bool is_held_back(const Request& request) const {
-    return lacks_replicas(request) || partition_.awaits_merge(request) || waits_for_inherited(request);
+    return (blocks_writes() && !reads_key(request.op)) || lacks_replicas(request) ||
+           partition_.awaits_merge(request) || waits_for_inherited(request);
   }
   bool is_pending_full() const;
   bool can_grant_room() const { return !room_line_.empty() && !room_kept_for_ && !is_pending_full(); }
@@ -258,6 +262,7 @@ class KeyWaits {
   std::set<std::pair<uint64_t, Key>> room_line_;
   std::optional<Key> room_kept_for_;  // This key has left the line, and its turn has yet to begin.
   uint64_t last_ticket_ = 0;
+  Instant writes_blocked_until_{INT64_MIN};
   Instant gathers_until_{INT64_MIN};  // The latest timer for the end of a gathering is due then.
   // While run() executes a request, this is the request's ticket, which hold() then uses again. Otherwise it
   // is 0.

@@ -24,11 +24,14 @@ struct ChangeOptions {
   crdt::Hlc cut = {};
   bool skips_expiries = false, borrows_index = false;
   uint16_t skipped_databases = 0;
+  HoldStep hold = {};
+  bool has_hold() const { return hold.begins_ms != 0 || hold.ends != 0; }
   void fields(auto& io) {
-    const bool is_of_backup = borrows_index || skipped_databases != 0;
+    const bool is_of_backup = borrows_index || skipped_databases != 0 || has_hold();
     io(database_plus_one, names_only, page_size);
     io.behind(cut != crdt::Hlc{} || skips_expiries || is_of_backup, cut, skips_expiries);
     io.behind(is_of_backup, borrows_index, skipped_databases);
+    io.behind(has_hold(), hold.begins_ms, hold.ends);
   }
 };
 
@@ -138,7 +141,8 @@ Request changes_request(const Key& routing_key, const ChangeQuery& query) {
                               query.cut,
                               query.skips_expiries,
                               query.borrows_index,
-                              query.skipped_databases};
+                              query.skipped_databases,
+                              query.hold};
   crdt::encode_typed(kFeedVersion, options, request.args.emplace_back());
   return request;
 }
@@ -157,9 +161,16 @@ Result<ChangeQuery> change_query_of(const Request& request) {
                     .cut = options.cut,
                     .skips_expiries = options.skips_expiries,
                     .borrows_index = options.borrows_index,
-                    .skipped_databases = options.skipped_databases};
+                    .skipped_databases = options.skipped_databases,
+                    .hold = options.hold};
   if (options.database_plus_one > 0) query.database = static_cast<uint8_t>(options.database_plus_one - 1);
   return query;
+}
+
+bool is_of_barrier(const Request& request) {
+  if (request.op != Op::changes || request.args.size() != 2) return false;
+  ChangeOptions options;
+  return decode_feed_message(request.args[1], "options", options) && options.has_hold();
 }
 
 Response response_of(const ChangePage& page) {

@@ -23,6 +23,14 @@ inline constexpr uint32_t kChangesMax = 1'000;
 inline constexpr const char* kFeedIsOff =
     "the change feed is off: set feed_hours in the topology's [defaults], and run `atoll topology apply`";
 
+// The two requests of a barrier have one of these members each (rule 118).
+struct HoldStep {
+  // The coordinator lets no write begin for this time. It answers at once, with a CutState and without a
+  // page.
+  uint32_t begins_ms = 0;
+  uint64_t ends = 0;  // The request's cut closes at once, and ends the hold that has this id.
+};
+
 struct ChangeQuery {
   // ChangePage::cursor of the page before, which had the same prefix and database. Without a cursor, the
   // page is a reset, and its cursor stands for the present.
@@ -39,10 +47,14 @@ struct ChangeQuery {
   bool borrows_index = false;
   // Bit d lets the page omit database d, and count its changes as reported. Older nodes omit nothing.
   uint16_t skipped_databases = 0;
+  HoldStep hold = {};
 };
 
 // A coordinator accepts a cut that lies at most this far ahead.
 inline constexpr uint64_t kCutAheadMsMax = 2'000;
+// A hold lasts at most this long. In the long run, a partition is held for at most one part in kHoldShare of
+// the time.
+inline constexpr uint32_t kHoldMsMax = 800, kHoldShare = 5;
 
 // Says which transactions across groups a copy of the partition holds after a response (rule 118). The
 // defaults stand for a coordinator that does not say.
@@ -51,7 +63,13 @@ struct CutState {
   // The copy has this partition's parts of all transactions up to this timestamp.
   crdt::Hlc closed{UINT64_MAX};
   crdt::Hlc now = {};  // This is the coordinator's present time.
-  void fields(auto& io) { io(latest, closed, now); }
+  // If this is not 0, it is the id of the hold that the request has begun, or that has lasted until the
+  // closing of the request's cut.
+  uint64_t hold = 0;
+  void fields(auto& io) {
+    io(latest, closed, now);
+    io.behind(hold != 0, hold);
+  }
 };
 
 struct Change {
@@ -165,6 +183,8 @@ Result<FeedCursor> decode_feed_cursor(BytesView bytes);
 Request changes_request(const Key& routing_key, const ChangeQuery& query);
 // Fails with Errc::invalid.
 Result<ChangeQuery> change_query_of(const Request& request);
+// Returns whether the request begins or ends a hold.
+bool is_of_barrier(const Request& request);
 Response response_of(const ChangePage& page);
 // Requires that the response is `done`. Fails with Errc::corrupt or Errc::version.
 Result<ChangePage> change_page_of(const Response& response);

@@ -148,14 +148,15 @@ bool PartitionReader::is_dumping() const {
   return options_.dumps && at_.stage != Stage::following && at_.stage != Stage::dumped;
 }
 
-Request PartitionReader::request(Instant now, crdt::Hlc cut) {
+Request PartitionReader::request(Instant now, crdt::Hlc cut, HoldStep hold) {
   asked_at_ = now;
-  Request out = at_.stage == Stage::dumping
-                    ? dump_request(routing_key_, {at_.dump_cursor, options_.prefix, options_.database,
-                                                  std::min(options_.page_size, kDumpKeysMax)})
-                    : changes_request(routing_key_, {at_.cursor, options_.prefix, options_.database,
-                                                     options_.names_only, options_.page_size, cut, false,
-                                                     options_.borrows_index, options_.skipped_databases});
+  Request out =
+      at_.stage == Stage::dumping
+          ? dump_request(routing_key_, {at_.dump_cursor, options_.prefix, options_.database,
+                                        std::min(options_.page_size, kDumpKeysMax)})
+          : changes_request(routing_key_, {at_.cursor, options_.prefix, options_.database,
+                                           options_.names_only, options_.page_size, cut, false,
+                                           options_.borrows_index, options_.skipped_databases, hold});
   out.session = true;
   return out;
 }

@@ -84,8 +84,9 @@ class PartitionReader {
 
   // Returns the time for the next request. An earlier request does no harm.
   Instant due() const { return due_; }
-  // The response to a request with a `cut` has to pass split_pages().
-  Request request(Instant now, crdt::Hlc cut = {});
+  // The response to a request with a `cut` has to pass split_pages(). The response to a request that begins a
+  // hold is not for receive().
+  Request request(Instant now, crdt::Hlc cut = {}, HoldStep hold = {});
   // Returns nothing if the response means nothing for the copy. An error is final.
   Result<std::optional<FeedStep>> receive(const Response& response, Instant now);
 

@@ -5,8 +5,11 @@ import binascii
 import json
 import os
 import random
+import struct
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest import mock
 
 from moved_data_test import JOBS, fill_queues, move, running, transfer
 
@@ -73,16 +76,50 @@ class Snapshots(SnapshotTest):
         for first, last in random.choices(intervals, [1 + b - a for a, b in intervals], k=50):
             self.assert_whole(self.export_at(random.randint(first, last)))
 
-    def test_with_one_clock_no_backup_has_a_write_without_the_writes_before_it(self):
-        self.begin(nodes=1, partitions=16, feed_hours=0)
+    def counting(self):
         with Client(self.cluster.port("eu-1")) as client:
             count_up(client)
-        with running(self.cluster, count_up, *[lambda client: client.call("PING")] * 2):
+        return running(self.cluster, count_up, *[lambda client: client.call("PING")] * 2)
+
+    def assert_in_order(self, backup):
+        self.assertNotIn("torn", backup)
+        keys = self.export("--from", backup["file"])
+        values = [int(keys[0, f"step:{n}"]["value"]) for n in range(8)]
+        self.assertEqual(values, sorted(values, reverse=True))
+        self.assertLessEqual(values[0] - values[-1], 1)
+
+    def test_no_backup_has_a_write_without_the_writes_before_it(self):
+        self.begin(nodes=3, partitions=16, feed_hours=0)
+        with self.counting():
             for _ in range(8):
-                keys = self.export("--from", self.back_up("--full")["file"])
-                values = [int(keys[0, f"step:{n}"]["value"]) for n in range(8)]
-                self.assertEqual(values, sorted(values, reverse=True))
-                self.assertLessEqual(values[0] - values[-1], 1)
+                self.assert_in_order(self.back_up("--full"))
+
+    def test_with_different_clocks_no_backup_has_a_write_without_the_writes_before_it(self):
+        self.begin(nodes=3, partitions=16, feed_hours=1)
+        for node, ahead_ms in (("eu-2", 100), ("eu-3", 200)):
+            shift = Path(self.cluster.root, node + ".shift")
+            shift.write_bytes(struct.pack("qq", 0, ahead_ms * 1_000_000))
+            self.cluster.kill(node)
+            with mock.patch.dict(self.cluster.environment, LD_PRELOAD=os.path.abspath(os.environ["SHIFTED_CLOCK"]),
+                                 ATOLL_CLOCK_SHIFT=str(shift), ASAN_OPTIONS="verify_asan_link_order=0"):
+                self.cluster.start(node)
+        wait_until("each node coordinates partitions",
+                   lambda: all(self.cluster.status(node)["epochs_held"] >= 4 for node in self.cluster.names()))
+        with self.counting():
+            for words in (["--full"], [], [], []) * 2:
+                self.assert_in_order(self.back_up(*words))
+
+    def test_two_backups_at_once_are_snapshots(self):
+        self.begin(nodes=3, partitions=16, feed_hours=0)
+        folders = [Path(self.cluster.root, name) for name in ("first", "second")]
+
+        def back_up_to(folder):
+            return [self.result(self.cluster, "backup", "--to", folder, "--nice", 0, "--full") for _ in range(4)]
+
+        with self.counting(), ThreadPoolExecutor() as pool:
+            backups = [backup for series in pool.map(back_up_to, folders) for backup in series]
+        for backup in backups:
+            self.assert_in_order(backup)
 
     def test_a_failover_during_a_backup_without_the_feed_leaves_a_snapshot(self):
         self.begin_bank(feed_hours=0)

@@ -17,9 +17,10 @@ class CutReader {
  public:
   using Keys = std::map<Key, CopiedKey>;
 
-  // The reader stops at `until`, and must outlive the world's events.
+  // The reader stops at `until`, and must outlive the world's events. A reader that makes barriers reports
+  // only the states that show one moment.
   CutReader(World& world, uint32_t region, const Bytes& prefix, Instant until,
-            std::function<void(const Keys&)> on_whole);
+            std::function<void(const Keys&)> on_whole, bool makes_barriers = false);
 
   // If this is set, it returns how long the next request of this partition is on its way.
   std::function<Duration(size_t partition)> delay;
@@ -38,6 +39,7 @@ class CutReader {
   World& world_;
   const uint32_t region_;
   const Instant until_;
+  const bool makes_barriers_;
   const std::function<void(const Keys&)> on_whole_;
   Prng dice_;
   std::vector<Followed> followed_;

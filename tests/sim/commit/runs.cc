@@ -440,13 +440,22 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: swap, lost record", swap_loses_record},
       {"two phases: swap, lost update", swap_loses_update},
       {"two phases: move in a backlog", move_lies_in_backlog},
+      {"two phases: move in a repair", move_needs_repair},
       {"two phases: move after an offer", move_follows_offer},
       {"two phases: moves in a circle", moves_wait_in_circle},
       {"two phases: uncommitted destination", destination_is_uncommitted},
       {"two phases: lost prerequisite", origin_loses_prerequisite},
       {"two phases: cuts", cuts_meet_transfers},
       {"two phases: late cut", cut_comes_late},
-      {"two phases: cuts of another region", cuts_meet_arriving_moves}};
+      {"two phases: cuts of another region", cuts_meet_arriving_moves},
+      {"two phases: barriers", barriers_meet_writes},
+      {"two phases: late barrier", barrier_comes_late},
+      {"two phases: barriers, far clocks", barriers_meet_far_clocks},
+      {"two phases: barriers of two readers", two_readers_make_barriers},
+      {"two phases: barriers of another region", barriers_meet_arriving_moves},
+      {"two phases: barriers, distant reader", distant_reader_makes_barriers},
+      {"two phases: barrier of one database", barrier_holds_one_database},
+      {"two phases: endless holds", reader_abuses_holds}};
   return runs;
 }
 

@@ -11,7 +11,8 @@ namespace {
 // A header has at most 8 MiB, of which the topology may take half.
 constexpr size_t kCursorsBytesMax = 2U << 20;
 
-// A backup tries for so long to get a cut, unless --retry-limit is shorter.
+// A backup tries for so long to make a barrier, and then as long to get a cut, unless --retry-limit is
+// shorter.
 constexpr Duration kCutSoughtFor = Duration::seconds(30);
 // A round of cuts begins only if all partitions have answered lately.
 constexpr Duration kCollectorHurriesEvery = Duration::millis(500), kCollectorWait = Duration::millis(100);
@@ -24,6 +25,27 @@ uint64_t weight_of_step(const region::FeedStep& step) {
   for (const region::Change& change : step.changes)
     for (const crdt::PieceItem& item : change.piece.items) bytes += item_bytes(item);
   return bytes;
+}
+
+const char* advice_on(region::CutRounds::Obstacle obstacle) {
+  switch (obstacle) {
+    using enum region::CutRounds::Obstacle;
+    case none:
+      return "the changes arrived too slowly; run the backup nearer to the nodes, or at a quieter time";
+    case older_node:
+      return "a node is too old to pause its writes; finish the upgrade";
+    case refusal:
+      return "a node refused to pause its writes; look for elections, and for other backups that run at the "
+             "same time";
+    case delay:
+      return "the nodes did not pause their writes at the same time; run the backup nearer to the nodes, and "
+             "look "
+             "for overload and elections in `atoll status`";
+    case failed_cut:
+      break;
+  }
+  return "transactions did not end in time; look for very large transactions, and for locked keys in `atoll "
+         "status`";
 }
 
 }  // namespace
@@ -122,36 +144,52 @@ Status ChangeCollector::poll() {
   return polled ? reader_.check_progress() : polled;
 }
 
-// If a whole pass over the partitions finds no change, the copy shows the moment before that pass. A quiet
-// region thus needs no cut, which takes half a second.
-Result<bool> ChangeCollector::reach_snapshot() {
+// Also returns when the collector's patience has run out.
+Status ChangeCollector::poll_until(const std::function<bool()>& has_ended) {
+  const Duration patience = std::min(kCutSoughtFor, Duration::millis(cluster_.retry_limit_ms()));
+  for (const Instant began = monotonic_now(); !has_ended();) {
+    const bool is_dumping = !reader_.complete_until();
+    if (!is_dumping && monotonic_now() > std::max(began, reset_ended_) + patience) break;
+    if (Status polled = poll(); !polled) return polled;
+  }
+  return ok();
+}
+
+// Returns ChangesRead::torn_because. If a whole pass over the partitions finds no change, the copy shows the
+// moment before that pass. A quiet region thus needs no barrier.
+Result<std::string> ChangeCollector::reach_snapshot() {
   reader_.seek_whole_transactions();
   for (int pass = 0; pass < 2; ++pass) {
     if (Status read = catch_up(); !read) return read.error();
     if (!std::exchange(has_changed_, false) && unfinished_.empty() && reader_.has_whole_transactions())
-      return true;
+      return std::string();
   }
-  reader_.seek_cuts();
-  const Duration patience = std::min(kCutSoughtFor, Duration::millis(cluster_.retry_limit_ms()));
-  for (const Instant began = monotonic_now(); !reader_.has_cut() || !unfinished_.empty();) {
-    const bool is_dumping = !reader_.complete_until();
-    if (!is_dumping && monotonic_now() > std::max(began, reset_ended_) + patience) return false;
-    if (Status polled = poll(); !polled) return polled.error();
-  }
-  return true;
+  region::CutRounds& cuts = reader_.cuts();
+  const auto has_moment = [&] { return cuts.has_moment() && unfinished_.empty(); };
+  const auto has_cut = [&] { return cuts.has_cut() && unfinished_.empty(); };
+  cuts.demand_barriers();
+  if (Status polled = poll_until([&] { return has_moment() || cuts.are_barriers_futile(); }); !polled)
+    return polled.error();
+  if (!has_moment()) cuts.demand_rounds();
+  if (Status polled = poll_until(has_cut); !polled) return polled.error();
+  if (has_moment()) return std::string();
+  if (has_cut())
+    return std::string(
+               "the backup holds whole transactions, but may hold a write without an earlier write, "
+               "because ") +
+           advice_on(cuts.obstacle());
+  return std::string(
+      "the region had no moment with only whole transactions; look for very large transactions, "
+      "and for locked keys and wrong clocks in `atoll status`");
 }
 
 Result<ChangesRead> ChangeCollector::finish() {
-  const Result<bool> is_snapshot = reach_snapshot();
-  if (!is_snapshot) return is_snapshot.error();
+  Result<std::string> torn_because = reach_snapshot();
+  if (!torn_because) return torn_because.error();
   for (is_closing_ = true; !unfinished_.empty();)
     if (Status polled = poll(); !polled) return polled.error();
-  ChangesRead read{.token = token_, .ended_ms = wall_now_ms()};
+  ChangesRead read{.token = token_, .ended_ms = wall_now_ms(), .torn_because = std::move(*torn_because)};
   for (const auto& [partition, time_ms] : read_ms_) read.read_ms = std::min(read.read_ms, time_ms);
-  if (!*is_snapshot)
-    read.torn_because =
-        "the region had no moment with only whole transactions; look for very large transactions, "
-        "and for locked keys and wrong clocks in `atoll status`";
   return read;
 }
 

@@ -1,6 +1,7 @@
 #pragma once
 // Reads the change feed on behalf of backups.
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -50,7 +51,8 @@ class ChangeCollector {
   Status take(region::FeedStep&& step);
   Status take_reset(const region::FeedStep& step);
   Status poll();
-  Result<bool> reach_snapshot();
+  Status poll_until(const std::function<bool()>& has_ended);
+  Result<std::string> reach_snapshot();
 
   const Cluster& cluster_;
   feed::FeedReader reader_;

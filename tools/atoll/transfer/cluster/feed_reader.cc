@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "crdt/encoding/fields.h"
-#include "region/services/feed/cut_rounds.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/calls.h"
 #include "tools/atoll/transfer/cluster/dump.h"
@@ -37,7 +36,7 @@ struct SavedCursors {
 };
 
 // Each partition is in `waiting_`, or in the `ready` set of a window, or has a request in flight. During a
-// round of cuts, it may also be in `paused_`.
+// round of cuts or a barrier, it may also be in `paused_`.
 class FeedReader::Impl {
  public:
   Impl(const Cluster& cluster, const region::ReaderOptions& options)
@@ -113,8 +112,6 @@ class FeedReader::Impl {
     std::optional<Instant> complete_at = {}, troubled_since = {};
   };
 
-  crdt::Hlc cut() const { return cuts_ ? cuts_->cut() : crdt::Hlc(); }
-
   void reschedule() {
     for (const auto& [due, index] : std::exchange(waiting_, {})) schedule(index);
     for (const size_t index : std::exchange(paused_, {})) schedule(index);
@@ -124,7 +121,7 @@ class FeedReader::Impl {
     if (cuts_ && cuts_->is_paused(index)) return paused_.push_back(index);
     const Followed& partition = followed_[index];
     const bool hurries =
-        !partition.reader.trouble() && (partition.complete_at < hurried_at_ || cut() != crdt::Hlc());
+        !partition.reader.trouble() && (partition.complete_at < hurried_at_ || (cuts_ && cuts_->hurries()));
     waiting_.emplace(hurries ? std::min(partition.reader.due(), monotonic_now()) : partition.reader.due(),
                      index);
   }
@@ -146,8 +143,8 @@ class FeedReader::Impl {
 
   Instant fill(Window& window, Instant now) {
     window.recent.erase(window.recent.begin(), window.recent.upper_bound({now - kSlowAfter, SIZE_MAX}));
-    // The requests for a cut wait at their coordinators, and must all be there by its time.
-    const bool sends_all = cut() != crdt::Hlc() && &window == &pages_;
+    // The requests for a cut must all be at their coordinators by its time, and writes wait during a barrier.
+    const bool sends_all = cuts_ && cuts_->is_urgent() && &window == &pages_;
     while (!window.ready.empty() &&
            (sends_all || (window.recent.size() < window.size && in_flight_ < kRequestsMax)))
       ask(window, window.ready.extract(window.ready.begin()).value().second, now);
@@ -159,14 +156,20 @@ class FeedReader::Impl {
     region::PartitionReader& reader = followed_[index].reader;
     if (!reader.trouble()) window.recent.emplace(now, index);
     ++in_flight_;
-    const crdt::Hlc asked_cut = reader.is_dumping() ? crdt::Hlc() : cut();
-    calls_.start(reader.request(now, asked_cut), cluster_.region().id,
-                 [this, &window, index, now, asked_cut](region::Response&& response) {
+    const bool is_plain = !cuts_ || reader.is_dumping();
+    const crdt::Hlc asked_cut = is_plain ? crdt::Hlc() : cuts_->cut();
+    const region::HoldStep hold = is_plain ? region::HoldStep() : cuts_->hold_step(index);
+    calls_.start(reader.request(now, asked_cut, hold), cluster_.region().id,
+                 [this, &window, index, now, asked_cut, hold](region::Response&& response) {
                    window.recent.erase({now, index});
                    --in_flight_;
-                   Status taken = asked_cut == crdt::Hlc()
-                                      ? take(index, now, {}, response)
-                                      : take_cut(index, now, asked_cut, std::move(response));
+                   Status taken = ok();
+                   if (hold.begins_ms != 0)
+                     cuts_->note_hold(index, response);
+                   else if (asked_cut == crdt::Hlc())
+                     taken = take(index, now, {}, response);
+                   else
+                     taken = take_cut(index, now, asked_cut, std::move(response));
                    schedule(index);
                    return taken;
                  });
@@ -272,11 +275,10 @@ void FeedReader::seek_whole_transactions() { impl_->cuts_.emplace(impl_->followe
 
 bool FeedReader::has_whole_transactions() const { return impl_->cuts_ && impl_->cuts_->is_whole(); }
 
-void FeedReader::seek_cuts() {
-  if (impl_->cuts_) impl_->cuts_->demand_rounds();
+region::CutRounds& FeedReader::cuts() {
+  ensure(impl_->cuts_.has_value(), "the reader seeks whole transactions");
+  return *impl_->cuts_;
 }
-
-bool FeedReader::has_cut() const { return impl_->cuts_ && impl_->cuts_->has_cut(); }
 
 Status FeedReader::catch_up(const FeedSink& sink) {
   hurry();

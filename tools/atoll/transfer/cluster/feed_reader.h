@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "region/services/feed/cut_rounds.h"
 #include "region/services/feed/partition_reader.h"
 #include "tools/atoll/connect/cluster.h"
 
@@ -46,11 +47,9 @@ class FeedReader {
   // Returns whether the latest complete steps hold each transaction of this region whole or not at all.
   // Only the steps since seek_whole_transactions() count.
   bool has_whole_transactions() const;
-  // From now on, the reader asks all partitions for the same moment, again and again. Requires:
+  // The owner can demand rounds or barriers here, and learn their results. Requires:
   // seek_whole_transactions() has been called.
-  void seek_cuts();
-  // Returns whether the latest steps are complete, show such a moment, and hold whole transactions.
-  bool has_cut() const;
+  region::CutRounds& cuts();
   // Describes the partitions whose requests have brought no step for `span`, if there are any.
   std::optional<Error> trouble(Duration span) const;
   // Fails if a partition has been unavailable for the cluster's retry limit.
