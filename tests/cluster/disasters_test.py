@@ -149,7 +149,7 @@ class DisastersTest(unittest.TestCase):
         self.assertIn("start us-2; us-1 runs, but does not vote", site.await_finding("us-1 runs, but waits for us-2"))
         site.follow_advice()
         site.await_finding("`atoll region remove eu --dead --yes`")
-        self.assertNotIn("are safe", site.atoll("region", "remove", "eu", "--dead", "--yes").stdout)
+        self.assertNotIn("have reached another region", site.atoll("region", "remove", "eu", "--dead", "--yes").stdout)
         self.assert_recovers(site, "us-1")
 
     def test_the_last_machine_stands_in_for_machines_whose_keys_are_lost(self) -> None:

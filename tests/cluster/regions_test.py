@@ -137,7 +137,7 @@ class Disasters(RegionsTest):
             killed = time.time()
             without = self.file_without("eu")
             self.assertIn("--dead eu", self.topology("apply", without, fails=True))
-            self.assertIn("are safe", self.topology("plan", without, "--dead", "eu"))
+            self.assertIn("have reached another region", self.topology("plan", without, "--dead", "eu"))
             said = self.cluster.dev("remove", "eu", "--dead").stderr
             moment = calendar.timegm(time.strptime(re.search("before (.*) UTC", said).group(1), "%Y-%m-%d %H:%M:%S"))
             self.assertTrue(stored - 1 <= moment <= killed, (stored, moment, killed))

@@ -58,6 +58,13 @@ crdt::DotSet Streams::unacknowledged(PartitionId partition, RegionId region) con
   return lacks;
 }
 
+// A replica cannot tell whether updates that it has got by a sync belong to moves, so all updates count here.
+bool Streams::needs_sync(PartitionId partition, RegionId region) const {
+  crdt::DotSet lacks = unacknowledged(partition, region);
+  lacks.intersect(port_.committed(partition));
+  return !port_.outbox(partition).can_deliver(lacks);
+}
+
 // Returns a time such that `region` has acknowledged all earlier writes of this region, or nothing. Updates
 // that are uncommitted here count too, because an earlier coordinator may have acknowledged them to clients.
 std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
@@ -157,8 +164,7 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
       if (unsent_age_ms < *age_ms) sent_to.insert(sending_.at({partition, region}).target);
     }
     // The sync may still be scanning at the next sweep, and then brings the moves until that time too.
-    if (!ms && port_.may_have_prerequisites(partition, unacknowledged(partition, region)) &&
-        !canary("unordered_moves_are_concealed"))
+    if (!ms && needs_sync(partition, region) && !canary("unordered_moves_are_concealed"))
       unordered_until_ms_[region] = now_ms + 2 * kSweepEvery.as_millis();
     if (!ms || !port_.leads_surely(partition)) continue;
     Shipments::add(partitions, partition);

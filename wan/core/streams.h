@@ -336,6 +336,7 @@ class Streams final : private MessageHandler {
   uint64_t round_trip_ms(RegionId region) const;
   Limit limit_of(RegionId region) const;
   crdt::DotSet unacknowledged(PartitionId partition, RegionId region) const;
+  bool needs_sync(PartitionId partition, RegionId region) const;
   bool sends_unordered_moves(RegionId region) const;
   void prepare_shipped();
   void prepare_shipped(RegionId region, const std::vector<PartitionId>& coordinated);

@@ -48,7 +48,7 @@ bool trims_stream(const Request& write) {
   const auto begins_with = [&write](size_t index, BytesView letters) {
     return index < write.args.size() && write.args[index].find_first_of(letters) == 0;
   };
-  return write.op == Op::xadd && begins_with(begins_with(0, "Nn") ? 1 : 0, "Mm");
+  return write.op == Op::xadd && begins_with(begins_with(0, "Nn") ? 1 : 0, "MmLl");
 }
 
 const std::vector<crdt::Part>* parts_of_key(const crdt::Delta& update, KeyView key) {

@@ -195,6 +195,7 @@ void expiry_and_trim_are_removals(uint64_t seed) {
   expect(is_move("HSET " + key + " field job", "HPEXPIRE " + key + " 0 FIELDS 1 field"),
          "HPEXPIRE into the past is no removal");
   expect(is_move(entry, "XADD " + key + " NOMKSTREAM maxlen 1 * field new"), "a trimming XADD is no removal");
+  expect(is_move(entry, "XADD " + key + " LIMIT 9 MAXLEN ~ 0 * field new"), "LIMIT hides a trim");
   expect(!is_move(entry, "XADD " + key + " * maxlen 1"), "a plain XADD is a removal");
 }
 
@@ -260,16 +261,24 @@ void move_lies_in_backlog(uint64_t seed) {
   s.expect_job(MoveStage::kFirstJob);
 }
 
-// The origin's log has dropped a move. With an odd seed, the origin dies when only the source is repaired.
+// The log of the source's coordinator has dropped a move, or its disk is newer than the move. With an odd
+// seed, the origin dies when only the source is repaired.
 void move_needs_repair(uint64_t seed) {
   WorldOptions options = MoveStage::move_options(seed, true, 2);
-  options.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10, .log_bytes_max = 256U << 10};
+  const bool has_new_disk = seed % 4 >= 2;
+  if (!has_new_disk)
+    options.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10, .log_bytes_max = 256U << 10};
   MoveStage s(options);
   s.push(s.lists[0], MoveStage::kFirstJob);
   for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
   s.ask(0, s.move(s.lists[0], s.lists[1]));
   for (int write = 0; write < 300; ++write) s.set(0, s.lists[2] + "probe", Bytes(5'000, 'x'));
-  s.run_ms(3'000);
+  if (has_new_disk) {
+    s.world.kill(0, true);
+    s.world.wipe(0);
+    s.world.start(0);
+  }
+  s.run_ms(30'000);
   const bool is_interrupted = seed % 2 == 1;
   for (uint32_t link = 0; link < (is_interrupted ? 3 : 9); ++link) s.world.join(link / 3, 3 + link % 3);
   if (is_interrupted) s.silence(1);

@@ -82,8 +82,9 @@ void print_removed(const Globals& globals, const RemoveArguments& arguments, con
   const Instance& instance = now.file.is_stretched() ? kStretchedInstance : kUsualInstance;
   std::cout << "Cluster " << now.file.cluster << " no longer has " << joined(arguments.names)
             << ". On each removed machine, run `systemctl disable " << instance.unit("NODE")
-            << "`, and delete the node's data directory. " << instance.folder()
-            << " still holds the cluster's secrets.\n";
+            << "`, and delete the node's data directory"
+            << (arguments.dead ? " once you have checked that no data is missing. " : ". ")
+            << instance.folder() << " still holds the cluster's secrets.\n";
 }
 
 Status run_removal(const Globals& globals, const RemoveArguments& arguments) {

@@ -106,13 +106,10 @@ void add_region_changes(const KnownCluster& known, const Revision& now, const Re
                            " is given up: its writes of any age are lost unless a remaining disk holds them");
     } else if (state.given_up) {
       const region::RegionReports reports = ask_reports(known, now);
-      plan.risks.push_back(describe_loss(region.name, region::shipped_until_ms(reports, state.region)));
+      const uint64_t safe_ms = region::shipped_until_ms(reports, state.region);
+      plan.risks.push_back(describe_loss(region.name, safe_ms));
       if (region::may_lack_moved_data(reports, state.region))
-        plan.risks.push_back(
-            "region " + region.name +
-            " has not finished a repair after a long outage: older keys and items that it "
-            "renamed or moved during the outage may be missing in both places. If its disks "
-            "still exist, start its nodes instead; otherwise restore that data from a backup");
+        plan.risks.push_back(describe_unfinished_repair(region.name, safe_ms));
     } else {
       plan.change.done.push_back(
           "region " + region.name +

@@ -214,7 +214,17 @@ std::string describe_loss(const std::string& region, uint64_t safe_ms) {
     return subject + "writes that it had not sent to another region are lost, and no running node knows " +
            "since when it had sent none";
   return subject + "all writes that it acknowledged before " + utc_text(safe_ms) +
-         " are safe, and later ones may be lost; so may weak writes that it had not committed";
+         " have reached another region, and later ones may be lost; so may weak writes that it had not "
+         "committed";
+}
+
+std::string describe_unfinished_repair(const std::string& region, uint64_t safe_ms) {
+  const std::string moment = safe_ms == 0 ? "the beginning of its outage" : utc_text(safe_ms);
+  return "region " + region + " has not finished a repair of another region: if it renamed or moved older " +
+         "keys or items after " + moment + ", they may be missing in both places, and Atoll cannot list " +
+         "them. If its disks still exist, start its nodes instead; otherwise compare the data with a "
+         "backup " +
+         "of that time";
 }
 
 }  // namespace atolldb::tools

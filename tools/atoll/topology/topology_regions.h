@@ -38,5 +38,7 @@ std::string describe_step(const topology::Revision& now, RegionId region);
 nlohmann::ordered_json given_up_json(const topology::Revision& now);
 // Says which writes of a region that is given up have survived. `safe_ms` is 0 if that is unknown.
 std::string describe_loss(const std::string& region, uint64_t safe_ms);
+// Warns that a region is given up during a repair, which may have split its moves (rule 117).
+std::string describe_unfinished_repair(const std::string& region, uint64_t safe_ms);
 
 }  // namespace atolldb::tools
