@@ -22,7 +22,7 @@ class Room(StoreTest):
     def write_noise(self, prefix, megabytes):
         write(self.cluster, [("SET", f"{prefix}{n}", os.urandom(20_000)) for n in range(50 * megabytes)])
 
-    def back_up_within(self, room, *words, status=0):
+    def back_up_within(self, room, *words):
         """Returns the output. The backup must always leave about half of the room."""
         with small_disk(room) as disk:
             process = self.spawn("backup", "--to", self.folder, "--nice", 0, *words, TMPDIR=disk)
@@ -30,7 +30,7 @@ class Room(StoreTest):
             while process.poll() is None:
                 least = min(least, shutil.disk_usage(disk).free)
         said = process.stdout.read()
-        self.assertEqual(process.returncode, status, said)
+        self.assertEqual(process.returncode, 0, said)
         self.assertGreater(least, 0.49 * room, said)
         return said
 
@@ -39,11 +39,16 @@ class Room(StoreTest):
                           for words in (["--from", self.folder], []))
         self.assertTrue(saved and saved == present, "the backup differs from the cluster")
 
-    def test_a_partition_that_needs_most_of_the_room_is_refused(self):
-        self.begin(feed_hours=0)
-        self.write_noise("{one}", 14)
-        self.assertRegex(self.back_up_within(16 * MB, status=1),
-                         r"a temporary file in /.*TMPDIR.*half of the free space.*; no backup was written")
+    def test_only_an_operator_may_use_most_of_the_room_for_a_partition(self):
+        with small_disk(16 * MB) as disk:
+            with mock.patch.dict(os.environ, TMPDIR=str(disk)):
+                self.begin(feed_hours=0)
+            self.write_noise("{one}", 14)
+            self.assertIn("cannot take a snapshot", self.back_up(TMPDIR=disk))
+            self.assert_saved()
+            process = self.spawn("backup", "start", self.folder + "-own")
+            self.assertRegex(process.communicate(timeout=200)[0], "a temporary file in /.*half of the free space")
+            self.assertEqual(process.returncode, 1)
 
     def test_a_partition_is_compressed(self):
         self.begin(feed_hours=0)

@@ -71,7 +71,7 @@ Lines find_torn_backups(const Json& folders) {
   for (const Json& folder : folders) {
     if (!folder.value("torn", false)) continue;
     lines.push_back("the latest backup to " + folder.value("location", "") +
-                    " is no snapshot, so it can hold a part of a transaction");
+                    " is no snapshot, so its keys can be from different moments");
     lines.push_back("  The cause was: " + folder.value("torn_because", ""));
   }
   return lines;

@@ -174,11 +174,11 @@ class Snapshots(SnapshotTest):
 
     def test_a_backup_is_taken_if_a_partition_does_not_fit_beside_the_copy_of_the_keys(self):
         size = self.write_noise()
-        # The compressible group lies behind most of the noise.
+        # The group lies behind most of the noise.
         tag = max("abcdefgh", key=lambda tag: binascii.crc_hqx(tag.encode(), 0) % 16384)
-        write(self.cluster, [("SET", f"{{{tag}}}{n}", "x" * 10_000) for n in range(2000)])
+        write(self.cluster, [("SET", f"{{{tag}}}{n}", os.urandom(4500)) for n in range(2000)])
         warned, keys = self.pipe_with_little_room(20_000_000 + size // 2)
-        self.assertRegex(warned, "cannot take a snapshot: .*No space left")
+        self.assertRegex(warned, "cannot take a snapshot: .*half of the free space")
         self.assertEqual(keys, 3500)
 
     def test_a_backup_is_taken_in_a_folder_without_room_for_two_copies_of_the_keys(self):
@@ -220,6 +220,17 @@ class Release(FollowerTest):
         self.assertEqual([json.loads(printed)[name] for name in ("full", "changed", "torn")], [False, 1, True])
         exported = subprocess.check_output([old, "export", "--from", self.folder])
         self.assertEqual(len(exported.splitlines()), len(BALLAST) + 1)
+
+    def test_a_backup_of_busy_nodes_that_cannot_pause_says_so(self):
+        old = os.environ.get("ATOLL_RELEASE_0_7") or build_release(RELEASE_0_7)
+        cluster = Cluster(regions="eu", nodes=3, program=old)
+        cluster.placement += ["--feed-hours", "1"]
+        self.cluster = self.enterContext(cluster)
+        with running(cluster, count_up) as await_steps:
+            await_steps(10)
+            printed, warned = self.atoll(cluster, "backup", "--to", Path(cluster.root, "backups"), "--json")
+        self.assertRegex(warned, "may hold a write without an earlier write, because a node is too old")
+        self.assertTrue(json.loads(printed)["torn"])
 
 
 if __name__ == "__main__":

@@ -89,7 +89,8 @@ void warn_of_content(const Arguments& arguments, const std::string& name, const 
   if (backup.summary.keys == uint64_t{0} && backup.header.left_out.any())
     arguments.warn(name + " has no keys, and has left out " + caches_text(backup.header.left_out) +
                    "; `atoll backup --caches` includes caches");
-  if (backup.header.is_torn) arguments.warn(name + " is no snapshot, so it can hold a part of a transaction");
+  if (backup.header.is_torn)
+    arguments.warn(name + " is no snapshot, so its keys can be from different moments");
   for (const auto& [other, from_ms] : backup.header.lacks)
     arguments.warn(name + " may lack the writes of region " + printable(other) + " since " +
                    time_of(from_ms) + ", which had not reached region " + printable(backup.header.region));

@@ -39,8 +39,7 @@ const char* advice_on(region::CutRounds::Obstacle obstacle) {
              "same time";
     case delay:
       return "the nodes did not pause their writes at the same time; run the backup nearer to the nodes, and "
-             "look "
-             "for overload and elections in `atoll status`";
+             "look for overload and elections in `atoll status`";
     case failed_cut:
       break;
   }

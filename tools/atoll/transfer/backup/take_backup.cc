@@ -91,8 +91,12 @@ Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, 
     if (written || written.error().code != Errc::full || !out.truncate()) return written;
     *snapshot = Snapshot{std::nullopt, {.torn_because = written.error().message}};
   }
-  return write_keys(arguments, cluster, out, std::move(header), parent, std::move(*encryption),
-                    std::move(*snapshot));
+  // Without a snapshot, an operator's backup has no other way left, so its one partition may use all space.
+  limit_all_temporary_files(snapshot->keys || arguments.setting != 0);
+  auto written = write_keys(arguments, cluster, out, std::move(header), parent, std::move(*encryption),
+                            std::move(*snapshot));
+  limit_all_temporary_files();
+  return written;
 }
 
 // Fails with Errc::not_found before it writes anything if the feed cannot serve, or if the sorter has no

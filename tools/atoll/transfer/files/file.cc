@@ -83,7 +83,7 @@ class TemporarySpace {
   uint64_t own_ = 0;
 };
 
-void limit_all_temporary_files() { limits_all_temporary_files = true; }
+void limit_all_temporary_files(bool is_limited) { limits_all_temporary_files = is_limited; }
 
 Error system_error(const std::string& verb, const std::string& name) {
   const int number = errno;

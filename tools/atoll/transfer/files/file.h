@@ -19,8 +19,9 @@ namespace atolldb::tools::backup {
 // Describes the failure in `errno`, as in "cannot write NAME: No space left on device".
 Error system_error(const std::string& verb, const std::string& name);
 
-// Calls File::limit_to_half_of_free_space() for every temporary file that this process creates from now on.
-void limit_all_temporary_files();
+// Calls File::limit_to_half_of_free_space() for every temporary file that this process creates from now on,
+// or stops doing so.
+void limit_all_temporary_files(bool is_limited = true);
 
 class ObjectWriter;
 class TemporarySpace;
