@@ -30,11 +30,11 @@ def http_get(nodes: Installation, name: str, path: str) -> tuple[int, str]:
 
 
 class DelayingProxy:
-    """Delays what arrives at a port of 127.0.0.1, and passes it on to the same port of 127.0.0.2."""
+    """Delays what arrives at a port of `host`, and passes it on to the same port of `target`."""
 
-    def __init__(self, port: int) -> None:
-        self.port, self.delay_s = port, 0.0
-        self.listener = socket.create_server(("127.0.0.1", port))
+    def __init__(self, port: int, host: str = "127.0.0.1", target: str = "127.0.0.2") -> None:
+        self.target, self.delay_s = (target, port), 0.0
+        self.listener = socket.create_server((host, port))
         threading.Thread(target=self.accept, daemon=True).start()
 
     def close(self) -> None:
@@ -47,7 +47,7 @@ class DelayingProxy:
                 threading.Thread(target=self.serve, args=self.listener.accept()[:1], daemon=True).start()
 
     def serve(self, front: socket.socket) -> None:
-        with front, contextlib.suppress(OSError), socket.create_connection(("127.0.0.2", self.port)) as back:
+        with front, contextlib.suppress(OSError), socket.create_connection(self.target) as back:
             replies = threading.Thread(target=self.forward, args=(back, front), daemon=True)
             replies.start()
             self.forward(front, back)

@@ -5,9 +5,11 @@ import binascii
 import json
 import os
 import random
+import re
 import struct
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from unittest import mock
 
@@ -16,6 +18,7 @@ from moved_data_test import JOBS, fill_queues, move, running, transfer
 from backups import write
 from cluster import Cluster, long_only, main, wait_until
 from continuous_backup_test import FollowerTest, now_ms
+from half_broken_test import DelayingProxy
 from resp_client import Client
 from upgrade_test import RELEASE_0_7, build_release
 
@@ -120,6 +123,19 @@ class Snapshots(SnapshotTest):
             backups = [backup for series in pool.map(back_up_to, folders) for backup in series]
         for backup in backups:
             self.assert_in_order(backup)
+
+    @long_only
+    def test_a_distant_backup_of_many_partitions_is_a_snapshot(self):
+        self.begin(partitions=1024)
+        self.back_up()
+        text = Path(self.cluster.topology).read_text()
+        proxy = DelayingProxy(int(re.search(r"client = (\d+)", text)[1]), "127.0.0.2", "127.0.0.1")
+        self.enterContext(closing(proxy)).delay_s = 0.04
+        far = Path(self.cluster.root, "far.toml")
+        far.write_text(text.replace("127.0.0.1", "127.0.0.2"))
+        with self.counting(), mock.patch.object(self.cluster, "topology", str(far)):
+            backup = self.back_up()
+        self.assert_in_order({**backup, "file": self.folder})
 
     def test_a_failover_during_a_backup_without_the_feed_leaves_a_snapshot(self):
         self.begin_bank(feed_hours=0)

@@ -39,7 +39,7 @@ class CutStage : public TwoPhaseStage {
   // Runs clients in the first region, each with commands on two different keys, beside a reader in `region`.
   void run_load(const std::function<Bytes(const Bytes&, const Bytes&)>& commands, uint32_t region,
                 const std::function<bool(const CutReader::Keys&)>& is_right, size_t cuts_min,
-                std::function<Duration(size_t)> delay = {}) {
+                const std::function<Duration(size_t)>& delay = {}) {
     const Instant until = world.now() + kLoadTime;
     size_t cuts = 0, wrong = 0;
     const auto check = [&](const CutReader::Keys& keys) {

@@ -178,8 +178,8 @@ Result<std::string> ChangeCollector::reach_snapshot() {
                "because ") +
            advice_on(cuts.obstacle());
   return std::string(
-      "the region had no moment with only whole transactions; look for very large transactions, "
-      "and for locked keys and wrong clocks in `atoll status`");
+      "the region had no moment with only whole transactions; run the backup near the nodes, and look for "
+      "very large transactions, and for locked keys and wrong clocks in `atoll status`");
 }
 
 Result<ChangesRead> ChangeCollector::finish() {

@@ -145,8 +145,9 @@ class FeedReader::Impl {
     window.recent.erase(window.recent.begin(), window.recent.upper_bound({now - kSlowAfter, SIZE_MAX}));
     // The requests for a cut must all be at their coordinators by its time, and writes wait during a barrier.
     const bool sends_all = cuts_ && cuts_->is_urgent() && &window == &pages_;
-    while (!window.ready.empty() &&
-           (sends_all || (window.recent.size() < window.size && in_flight_ < kRequestsMax)))
+    // The pass before a barrier has to be short even for a distant reader of thousands of partitions.
+    const size_t size = cuts_ && cuts_->hurries() && &window == &pages_ ? kRequestsMax : window.size;
+    while (!window.ready.empty() && (sends_all || (window.recent.size() < size && in_flight_ < kRequestsMax)))
       ask(window, window.ready.extract(window.ready.begin()).value().second, now);
     return window.ready.empty() || window.recent.empty() ? Instant::never()
                                                          : window.recent.begin()->first + kSlowAfter;
