@@ -43,6 +43,12 @@ const Update* FenceOracle::find_missed_delete(const Dot& dot, const crdt::DotSet
       return had && !had->is_before(missed) && had->kind == missed.kind &&
              (had->kind != crdt::KeyFence::Kind::node_deletion || known.actor.node == missed.dot.actor.node);
     };
+    // An append that leaves a fence has copied the string, and wins with all of that copy.
+    const auto has_copied_it = [&](const Dot& append) {
+      return entries_.contains(append) && entries_.at(append).update->seen.contains(dot) &&
+             stands_for_it(append);
+    };
+    if (std::ranges::any_of(appends, has_copied_it)) continue;
     if (writer == entries_.end() || std::ranges::none_of(writer->second.may_know, stands_for_it))
       return entry.update;
   }

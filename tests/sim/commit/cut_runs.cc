@@ -123,7 +123,7 @@ void run_barriers(CutStage& s, size_t readers, size_t barriers_min, uint64_t lat
 }
 
 // The reader's region gets each group by itself, so a job may be there twice.
-void run_arriving_moves(CutStage& s, size_t cuts_min, std::function<Duration(size_t)> delay = {}) {
+void run_arriving_moves(CutStage& s, size_t cuts_min, const std::function<Duration(size_t)>& delay = {}) {
   constexpr uint64_t kJobs = 60;
   for (uint64_t job = 0; job < kJobs; ++job)
     s.ask(0, "RPUSH " + CutStage::key(job % CutStage::kKeys) + " job" + std::to_string(job));
@@ -137,7 +137,7 @@ void run_arriving_moves(CutStage& s, size_t cuts_min, std::function<Duration(siz
   const auto move = [](const Bytes& from, const Bytes& to) {
     return "LMOVE " + from + " " + to + " LEFT RIGHT";
   };
-  s.run_load(move, 1, has_all_jobs, cuts_min, std::move(delay));
+  s.run_load(move, 1, has_all_jobs, cuts_min, delay);
 }
 
 }  // namespace
