@@ -164,7 +164,7 @@ struct Shipped {
   // The receiver has all updates of the third regions `passed_on` that the sender had at this agreed time.
   uint64_t passed_on = 0;
   uint64_t passed_until_ms = 0;
-  // Until this agreed time, the receiver could get a part of a move only by a sync (rule 117), or it is 0.
+  // Up to this agreed time, the receiver may get updates by a sync, which does not order moves (rule 117).
   uint64_t unordered_until_ms = 0;
   static constexpr uint64_t kUnknownLag = UINT64_MAX;  // The sender is older than format 16.
   void fields(auto& io) {
