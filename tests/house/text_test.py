@@ -17,9 +17,8 @@ HEADING = re.compile(r" {0,3}#{1,6} +(.+?)(?: +#+)?$")
 PAGE = re.compile(r"(?<![\w./'\"-])docs/[\w./-]*\w(?:#[\w-]+)?")
 INTERNALS = "docs/internals/"
 USER_PAGE = re.compile(r"README\.md|SECURITY\.md|docs/(?!internals/).*")
-# The first two links offer the other book as a whole. The last link is only further reading.
-LINKS_TO_INTERNALS = {("README.md", INTERNALS + "README.md"), ("docs/README.md", INTERNALS + "README.md"),
-                      ("docs/operations/caches.md", INTERNALS + "replication/caches.md")}
+# These links offer the other book as a whole.
+LINKS_TO_INTERNALS = {("README.md", INTERNALS + "README.md"), ("docs/README.md", INTERNALS + "README.md")}
 
 
 def check_line(line):
