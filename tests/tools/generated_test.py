@@ -38,6 +38,8 @@ CHANGES = [
      "reference/topology.md", "#memory). | 2 GiB |"),
     ("crdt/base/key.h", "kShortKeyBytesMax = 480", "kShortKeyBytesMax = 2U << 10",
      "reference/limits.md", "long above 2 KiB<!--"),
+    ("meson.build", "\n  version: '", "\n  version: '12.34.",
+     "operations/install.md", "The current version is 12.34. "),
 ]
 
 

@@ -121,6 +121,12 @@ def with_entries(page: str, pattern: str, entries: dict[str, str]) -> str:
     return re.sub(pattern, update, page, flags=re.M)
 
 
+def with_version(sources: Sources, page: str) -> str:
+    """Takes the major and the minor number of the project's version from meson.build."""
+    version = re.findall(r"(?m)^  version: '(\d+\.\d+)", sources.text("meson.build"))[0]
+    return re.sub(r"(?<=The current version is )\d+\.\d+", version, page)
+
+
 def pages_from(sources: Sources) -> dict[str, str]:
     """Returns the current text of each page that needs no built program."""
     pages = {str(path.relative_to(sources.root)): path.read_text() for path in sources.root.glob("docs/**/*.md")}
@@ -133,6 +139,7 @@ def pages_from(sources: Sources) -> dict[str, str]:
                          ("docs/reference/topology.md", "topology/parse.cc")]:
         pages[path] = with_settings(sources, pages[path], parser)
     for path, update in [("docs/concepts/groups.md", with_atomicity),
+                         ("docs/operations/install.md", with_version),
                          ("docs/internals/formats/peer.md", formats.with_messages),
                          ("docs/internals/replication.md", formats.with_rules)]:
         pages[path] = update(sources, pages[path])

@@ -116,7 +116,7 @@ class Sources:
         def constant(match: re.Match[str]) -> str:
             if match[0] in BUILT_IN:
                 return str(BUILT_IN[match[0]])
-            found = self.find(match[0], rf"(?:constexpr [^;=()]*|, |_t |Duration ){match[0]} = ([^;]*);", near)
+            found = self.find(match[0], rf"(?:constexpr [^;=()]*|, |_t |Duration ){match[0]} =\s([^;]*);", near)
             if found is None:
                 raise Unreadable(f"found no definition of {match[0]} for {near}")
             return str(self.number(split(found[1][1])[0], found[0]))
