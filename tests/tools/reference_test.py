@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The reference pages and the programs' help name every command, option and setting.
+"""The reference pages and the programs' help name every command, option and setting, and the manual names no others.
 
     reference_test.py SOURCE_DIR PROGRAM_DIR
 
@@ -19,6 +19,14 @@ sys.path.insert(0, str(SOURCE / "tools/debian"))
 manual = importlib.import_module("manual")
 
 OPTION = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
+CALL = re.compile(r"(?m)(?:^ *|\$ |&& |\| |-- )(?:build/)?(atolld? (?![a-z ]+:)[^|&;#\n]*)")
+
+
+def calls_in(page):
+    """Returns the calls of the two programs in a page's code, without messages such as "atoll get: ..."."""
+    parts = page.split("```")
+    quotes = [quote for text in parts[::2] for quote in re.findall(r"`([^`]+)`", text)]
+    return [call for code in parts[1::2] + quotes for call in CALL.findall(code)]
 
 
 class Reference(unittest.TestCase):
@@ -59,6 +67,19 @@ class Reference(unittest.TestCase):
                     self.assertFalse(command.usage.endswith(" SUBCOMMAND"), example.name)
                     flags = {flag for entry in command.options() for flag in entry.flags()}
                     self.assertLessEqual({word for word in words if re.match(r"(?!-inf$)--?[a-z]", word)}, flags)
+
+    def test_the_pages_name_only_commands_and_options_that_exist(self):
+        pages = [page for page in SOURCE.glob("docs/*/*.md") if page.parent.name != "internals"]
+        calls = [(page.name, call) for page in [SOURCE / "README.md", *pages] for call in calls_in(page.read_text())]
+        self.assertGreater(len(calls), 500)
+        for page, call in calls:
+            with self.subTest(page=page, call=call):
+                command = self.command_of(call.split())
+                if command.usage.endswith(" SUBCOMMAND"):  # A page may name a whole family of commands.
+                    self.assertNotRegex(call.removeprefix(command.command), r"^ [a-z]")
+                else:
+                    flags = {"--help", *(flag for entry in command.options() for flag in entry.flags())}
+                    self.assertLessEqual(set(OPTION.findall(call)), flags)
 
     def test_every_note_is_in_the_help_of_its_command_and_in_the_man_page(self):
         noted = set(re.findall(r'\{"(atoll [a-z -]+)",', (SOURCE / "tools/atoll/base/notes.cc").read_text()))
