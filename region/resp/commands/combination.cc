@@ -39,8 +39,19 @@ Combination::Combination(Conversation& c, Query&& query) : c_(c), query_(std::mo
   needs_sizes_ = query_.only_counts || (has_order && query_.sources.size() > 1);
 }
 
-bool Combination::has_source(BytesView key) const {
-  return std::ranges::count(query_.sources, key, &Source::key) > 0;
+Task<bool> Combination::compute() {
+  while (read_ < query_.sources.size())
+    if (!take(co_await c_.ask_all(next()))) co_return false;
+  co_return true;
+}
+
+Task<> Combination::store(Op replace) {
+  const BytesView key = c_.words[1];
+  const bool is_source = std::ranges::contains(query_.sources, key, &Source::key);
+  return store_result(c_, replace, key, is_source, result_.size(), [this, replace] {
+    auto one = result_.extract(result_.begin());
+    return StoredMember{std::move(one.key()), replace == Op::zreplace ? score_text(one.mapped()) : Bytes()};
+  });
 }
 
 // A range is the fastest read of a sorted set, but a changing score could put a member into two of its pages.

@@ -1,8 +1,5 @@
 #pragma once
-// Computes the union, intersection or difference of sets and sorted sets for a command's coroutine:
-//
-//   while (!combination.has_ended())
-//     if (!combination.take(co_await c.ask_all(combination.next()))) co_return;
+// Computes the union, intersection or difference of sets and sorted sets.
 //
 // An intersection reads only its smallest source, and looks each page of members up in the other sources, its
 // *filters*. A difference does the same with its first source, but reads the sources that are smaller. The
@@ -40,16 +37,18 @@ class Combination {
 
   Combination(Conversation& c, Query&& query);
 
-  bool has_ended() const { return read_ == query_.sources.size(); }
+  // Returns false after it has replied with an error.
+  Task<bool> compute();
+  // Moves the result into the command's first key. `replace` is Op::sreplace or Op::zreplace.
+  Task<> store(Op replace);
+
+  const Scores& result() const { return result_; }
+  int64_t count() const { return query_.only_counts ? counted_ : std::ssize(result_); }
+
+ private:
   std::vector<Request> next();
   // Takes the responses to next(). Returns false after it has replied with an error.
   bool take(std::vector<Response>&& responses);
-
-  Scores& result() { return result_; }
-  int64_t count() const { return query_.only_counts ? counted_ : std::ssize(result_); }
-  bool has_source(BytesView key) const;
-
- private:
   bool take_sizes(const std::vector<Response>& sizes);
   bool check_result_size();
   void plan();

@@ -124,11 +124,10 @@ class Hits {
     }
   }
 
-  void fill(ResultStore& store) {
-    for (; store.wants_member(); hits_.pop_front()) {
-      Hit& hit = hits_.front();
-      store.add(std::move(hit.member), score_text(search_.stores_distance ? hit.distance : hit.score));
-    }
+  StoredMember take_next() {
+    Hit hit = std::move(hits_.front());
+    hits_.pop_front();
+    return {std::move(hit.member), score_text(search_.stores_distance ? hit.distance : hit.score)};
   }
 
  private:
@@ -204,11 +203,8 @@ Task<> run_search(Conversation& c, Result<Search> parsed) {
     if (skipped == 0) ++range;
   }
   if (!search.destination) co_return hits.write(c.reply);
-  ResultStore store(c, Op::zreplace, *search.destination, *search.destination == search.key, hits.size());
-  while (store.goes_on()) {
-    hits.fill(store);
-    co_await store.write();
-  }
+  co_await store_result(c, Op::zreplace, *search.destination, *search.destination == search.key, hits.size(),
+                        [&hits] { return hits.take_next(); });
 }
 
 template <SearchForm kForm, bool kMayStore>

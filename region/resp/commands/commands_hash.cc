@@ -220,59 +220,48 @@ Task<> show_map(Conversation& c, const Node&) {
 
 Task<> hscan(Conversation& c, const Node&) { return scan_items(c, Op::hgetall); }
 
-// Collects the candidates from which HRANDFIELD draws. A small hash supplies all of its fields. A large hash
-// supplies a page or more of consecutive fields in hash order, from a random position and wrapping around.
-class Drawn {
- public:
-  Drawn(size_t wanted, Prng& random) : among_(wanted), random_(random) {}
+Request page_of_fields(BytesView key, size_t wanted, BytesView cursor) {
+  constexpr size_t kFieldsMin = 128;
+  Request page = request_of(Op::hgetall, key);
+  region::arg::PageSize::set(page, static_cast<int64_t>(std::max(wanted, kFieldsMin)));
+  if (!cursor.empty()) page.args.emplace_back(cursor);
+  return page;
+}
 
-  Request next(BytesView key) const {
-    Request page = request_of(Op::hgetall, key);
-    region::arg::PageSize::set(page, static_cast<int64_t>(std::max(among_, kAmongMin)));
-    if (!place_.empty()) page.args.push_back(place_);
-    return page;
-  }
-  // Takes a page of fields. Returns false if no further page is needed.
-  bool take(Conversation& c, Response&& page) {
-    if (begin_.empty() && !page.value.empty()) {  // The hash has more than one page.
-      among_ = std::max(among_, page.values.size() / 2);
-      begin_ = place_ = random_place(random_);
-      c.disregard_answers();
-      return true;
-    }
+// Returns the candidates from which HRANDFIELD draws, or a failure. A small hash supplies all of its fields.
+// A large hash supplies a page or more of consecutive fields in hash order, from a random position and
+// wrapping around.
+Task<Response> read_candidates(Conversation& c, size_t wanted) {
+  Response page = co_await c.ask(page_of_fields(c.words[1], wanted, {}));
+  if (page.outcome != region::Outcome::done || page.value.empty()) co_return page;
+  wanted = std::max(wanted, page.values.size() / 2);
+  c.disregard_answers();
+  const Bytes begin = page.value = random_place(c.random);
+  Response all;
+  for (bool has_wrapped = false;; has_wrapped |= page.value.empty()) {
+    page = co_await c.ask(page_of_fields(c.words[1], wanted, page.value));
+    if (page.outcome != region::Outcome::done) co_return page;
     c.keep(page);
-    std::move(page.values.begin(), page.values.end(), std::back_inserter(items_));
-    if (begin_.empty()) return false;
-    if (items_.size() / 2 >= among_) {  // Keeping more would bias the draw against fields at a page's end.
-      items_.resize(2 * among_);
-      return false;
-    }
-    if (round_ && (page.value.empty() || page.value >= begin_)) return false;
-    round_ = round_ || page.value.empty();
-    place_ = std::move(page.value);
-    return true;
+    std::ranges::move(page.values, std::back_inserter(all.values));
+    if (all.values.size() / 2 >= wanted || (has_wrapped && (page.value.empty() || page.value >= begin)))
+      break;
   }
-  // Returns the fields and their values in random order. The views point into this object.
-  std::vector<std::pair<BytesView, BytesView>> fields() const {
-    std::vector<std::pair<BytesView, BytesView>> out;
-    for (size_t i = 0; i + 1 < items_.size(); i += 2) out.emplace_back(items_[i], items_[i + 1]);
-    // After wrapping around, the last page may pass the starting position and repeat fields.
-    std::sort(out.begin(), out.end());
-    const auto same = [](const auto& a, const auto& b) { return a.first == b.first; };
-    out.erase(std::unique(out.begin(), out.end(), same), out.end());
-    for (size_t i = out.size(); i > 1; --i) std::swap(out[i - 1], out[random_.below(i)]);
-    return out;
-  }
+  // Keeping more would bias the draw against fields at a page's end.
+  if (all.values.size() / 2 > wanted) all.values.resize(2 * wanted);
+  co_return all;
+}
 
- private:
-  static constexpr size_t kAmongMin = 128;
-
-  size_t among_;
-  Prng& random_;
-  Bytes begin_, place_;  // cursors; an empty cursor is the start of the hash
-  bool round_ = false;
-  std::vector<Bytes> items_;
-};
+// Returns the fields and their values in random order. The views point into `items`.
+std::vector<std::pair<BytesView, BytesView>> shuffled_fields(const std::vector<Bytes>& items, Prng& random) {
+  std::vector<std::pair<BytesView, BytesView>> out;
+  for (size_t i = 0; i + 1 < items.size(); i += 2) out.emplace_back(items[i], items[i + 1]);
+  // After wrapping around, the last page may pass the starting position and repeat fields.
+  std::sort(out.begin(), out.end());
+  const auto same = [](const auto& a, const auto& b) { return a.first == b.first; };
+  out.erase(std::unique(out.begin(), out.end(), same), out.end());
+  for (size_t i = out.size(); i > 1; --i) std::swap(out[i - 1], out[random.below(i)]);
+  return out;
+}
 
 Task<> hrandfield(Conversation& c, const Node&) {
   const bool with_values = c.words.size() == 4;
@@ -289,13 +278,9 @@ Task<> hrandfield(Conversation& c, const Node&) {
     co_return;
   }
   const auto wanted = static_cast<size_t>(std::abs(*count));
-  Drawn drawn(wanted, c.random);
-  Response page;
-  do {
-    page = co_await c.ask(drawn.next(c.words[1]));
-    if (c.failed(page)) co_return;
-  } while (drawn.take(c, std::move(page)));
-  const auto fields = drawn.fields();
+  const Response candidates = co_await read_candidates(c, wanted);
+  if (c.failed(candidates)) co_return;
+  const auto fields = shuffled_fields(candidates.values, c.random);
   if (c.words.size() == 2) {
     if (fields.empty())
       c.reply.null();

@@ -7,7 +7,6 @@
 #include "region/request/limit_errors.h"
 #include "region/request/request_zset.h"
 #include "region/resp/commands/combination.h"
-#include "region/resp/commands/result_store.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/scan.h"
 
@@ -19,23 +18,15 @@ void render_memberships(Writer& reply, Response&& response, int64_t) {
   for (const Bytes& there : response.values) reply.integer(there == "1" ? 1 : 0);
 }
 
-using Members = std::set<Bytes>;
-
-// Takes the next page of a set. Returns false after replying with an error.
-bool take_page(Conversation& c, Response&& page, Members& members, Request& next) {
-  if (c.failed(page)) return false;
-  c.keep(page);
-  members.insert(std::make_move_iterator(page.values.begin()), std::make_move_iterator(page.values.end()));
-  next.args.assign(page.value.empty() ? 0 : 1, page.value);
-  return true;
-}
-
 Task<> smembers(Conversation& c, const Node&) {
-  Members members;
+  std::set<Bytes> members;
   Request next = request_of(Op::smembers, c.words[1]);
   do {
-    Request page = next;
-    if (!take_page(c, co_await c.ask(std::move(page)), members, next)) co_return;
+    Response page = co_await c.ask(Request(next));
+    if (c.failed(page)) co_return;
+    c.keep(page);
+    members.insert(std::make_move_iterator(page.values.begin()), std::make_move_iterator(page.values.end()));
+    next.args.assign(page.value.empty() ? 0 : 1, page.value);
   } while (!next.args.empty());
   c.reply.set(members.size());
   for (const Bytes& member : members) c.reply.bulk(BytesView(member));
@@ -52,20 +43,11 @@ Task<> combine(Conversation& c, Combination::Query query, bool store) {
   const bool only_counts = query.only_counts;
   c.stores_result = store;
   Combination combination(c, std::move(query));
-  while (!combination.has_ended())
-    if (!combination.take(co_await c.ask_all(combination.next()))) co_return;
+  if (!co_await combination.compute()) co_return;
   if (only_counts) co_return c.reply.integer(combination.count());
-  Combination::Scores& result = combination.result();
-  if (store) {
-    const bool is_source = combination.has_source(c.words[1]);
-    for (ResultStore out(c, Op::sreplace, c.words[1], is_source, result.size()); out.goes_on();) {
-      while (out.wants_member()) out.add(std::move(result.extract(result.begin()).key()));
-      co_await out.write();
-    }
-    co_return;
-  }
-  c.reply.set(result.size());
-  for (const auto& [member, score] : result) c.reply.bulk(BytesView(member));
+  if (store) co_return co_await combination.store(Op::sreplace);
+  c.reply.set(combination.result().size());
+  for (const auto& [member, score] : combination.result()) c.reply.bulk(BytesView(member));
 }
 
 template <SetOperation how>
@@ -77,25 +59,21 @@ Task<> store(Conversation& c, const Node&) {
   return combine(c, query_of_sets(c, how, 2, c.words.size()), true);
 }
 
-Task<> say(Conversation& c, const char* error) {
-  c.reply.error(error);
-  co_return;
-}
-
 Task<> sintercard(Conversation& c, const Node&) {
   const auto keys = parse_number(c.words[1]);
-  if (!keys || *keys <= 0) return say(c, "ERR numkeys should be greater than 0");
+  if (!keys || *keys <= 0) co_return c.reply.error("ERR numkeys should be greater than 0");
   const auto count = static_cast<uint64_t>(*keys);
-  if (count > c.words.size() - 2) return say(c, "ERR Number of keys can't be greater than number of args");
+  if (count > c.words.size() - 2)
+    co_return c.reply.error("ERR Number of keys can't be greater than number of args");
   Combination::Query query = query_of_sets(c, SetOperation::intersection, 2, 2 + count);
   query.only_counts = true;
   for (size_t i = 2 + count; i < c.words.size(); i += 2) {
-    if (!equals(c.words[i], "limit") || i + 1 == c.words.size()) return say(c, kSyntax);
+    if (!equals(c.words[i], "limit") || i + 1 == c.words.size()) co_return c.reply.error(kSyntax);
     const auto given = parse_number(c.words[i + 1]);
-    if (!given || *given < 0) return say(c, "ERR LIMIT can't be negative");
+    if (!given || *given < 0) co_return c.reply.error("ERR LIMIT can't be negative");
     query.limit = *given;
   }
-  return combine(c, std::move(query), false);
+  co_await combine(c, std::move(query), false);
 }
 
 void spop(Call& call) {

@@ -84,13 +84,6 @@ std::vector<Bytes> ranked_pairs(const Scores& scores) {
   return pairs;
 }
 
-void move_scores(Scores& scores, ResultStore& out) {
-  while (out.wants_member()) {
-    auto one = scores.extract(scores.begin());
-    out.add(std::move(one.key()), score_text(one.mapped()));
-  }
-}
-
 Task<> combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
   ScoredQuery query;
   if (const std::string error = parse_combination(c.words, how, to, query); !error.empty()) {
@@ -100,21 +93,10 @@ Task<> combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
   const bool with_scores = query.with_scores;
   c.stores_result = to != Destination::count && to != Destination::reply;
   Combination combination(c, std::move(query));
-  while (!combination.has_ended())
-    if (!combination.take(co_await c.ask_all(combination.next()))) co_return;
-  Scores& result = combination.result();
-  const int64_t count = combination.count();
-  if (to == Destination::count) {
-    c.reply.integer(count);
-  } else if (to == Destination::reply) {
-    write_members(c.reply, ranked_pairs(result), with_scores);
-  } else {
-    const bool is_source = combination.has_source(c.words[1]);
-    for (ResultStore out(c, Op::zreplace, c.words[1], is_source, result.size()); out.goes_on();) {
-      move_scores(result, out);
-      co_await out.write();
-    }
-  }
+  if (!co_await combination.compute()) co_return;
+  if (to == Destination::count) co_return c.reply.integer(combination.count());
+  if (to == Destination::key) co_return co_await combination.store(Op::zreplace);
+  write_members(c.reply, ranked_pairs(combination.result()), with_scores);
 }
 
 template <SetOperation how, Destination to>
@@ -132,10 +114,9 @@ Task<> zrangestore(Conversation& c, const Node&) {
   if (!query) co_return;
   region::arg::InSmallPages::set(query->request, c.has_draft());
   c.stores_result = true;
-  std::deque<std::pair<Bytes, Bytes>> range;
+  std::deque<StoredMember> range;
   do {
-    Request next = query->request;
-    Response page = co_await c.ask(std::move(next));
+    Response page = co_await c.ask(Request(query->request));
     if (c.failed(page)) co_return;
     c.keep(bytes_of_values(page), page.values.size() / 2);
     if (range.empty() && !page.value.empty()) {
@@ -149,11 +130,11 @@ Task<> zrangestore(Conversation& c, const Node&) {
     // An early restart saves reading the rest twice.
     if (range.size() > region::kElementsMax) c.want_isolation();
   } while (!query->request.value.empty());
-  for (ResultStore out(c, Op::zreplace, c.words[1], c.words[1] == c.words[2], range.size()); out.goes_on();) {
-    for (; out.wants_member(); range.pop_front())
-      out.add(std::move(range.front().first), std::move(range.front().second));
-    co_await out.write();
-  }
+  co_await store_result(c, Op::zreplace, c.words[1], c.words[1] == c.words[2], range.size(), [&range] {
+    StoredMember first = std::move(range.front());
+    range.pop_front();
+    return first;
+  });
 }
 
 constexpr Command kCombiningCommands[] = {

@@ -38,59 +38,37 @@ size_t items_within(int64_t items, int64_t offset, int64_t count) {
 }
 
 // A single request can spare the expired members of a source (Batch::perform()), and is cheap for a set.
-ResultStore::ResultStore(Conversation& c, Op replace, BytesView key, bool is_source, size_t members)
-    : c_(c),
-      key_(key),
-      members_(members),
-      add_(replace == Op::zreplace ? Op::zadd : Op::sadd),
-      next_(request_of(replace, key)) {
-  region::arg::OntoSource::set(next_, is_source);
-  if (refuse_items(c, key, members)) {
-    has_replied_ = true;
-    return;
-  }
-  const bool prefers_one = is_source || (replace == Op::sreplace && !c.has_draft());
-  const bool is_large = members_ > (prefers_one ? region::kElementsMax : kElementsAtOnce);
+Task<> store_result(Conversation& c, Op replace, BytesView key, bool is_source, size_t members,
+                    std::function<StoredMember()> take_next) {
+  if (refuse_items(c, key, members)) co_return;
+  const bool has_scores = replace == Op::zreplace;
+  const bool prefers_one = is_source || (!has_scores && !c.has_draft());
+  const bool is_large = members > (prefers_one ? region::kElementsMax : kElementsAtOnce);
   c.want_isolation(is_large);
-  (c.has_draft() ? is_split_ : asks_for_draft_) = is_large;
-}
-
-void ResultStore::refuse(const Failure& failure) {
-  c_.reply.error(failure);
-  has_replied_ = true;
-}
-
-bool ResultStore::wants_member() const {
-  if (asks_for_draft_ || added_ == members_) return false;
-  return !is_split_ || (added_ - sent_ < portion_size(c_) && unsent_bytes_ < kResultPortionBytes);
-}
-
-void ResultStore::add(Bytes&& member) {
-  ++added_;
-  unsent_bytes_ += next_.args.emplace_back(std::move(member)).size();
-}
-
-void ResultStore::add(Bytes&& member, Bytes&& score) {
-  add(std::move(member));
-  next_.args.push_back(std::move(score));
-}
-
-Task<> ResultStore::write() {
-  if (std::exchange(asks_for_draft_, false)) {
-    co_await c_.isolate();
-    if (members_ > region::kElementsMax)
-      refuse(Failure(ErrorCode::too_large,
-                     "the result for the key '" + printable_name(key_) + "' has " + std::to_string(members_) +
-                         " members, but a command that cannot lock its keys stores at most " +
-                         std::to_string(region::kElementsMax) + "; nothing was done"));
-    co_return;
+  if (is_large && !c.has_draft()) {
+    co_await c.isolate();
+    if (members > region::kElementsMax)
+      co_return c.reply.error(Failure(
+          ErrorCode::too_large, "the result for the key '" + printable_name(key) + "' has " +
+                                    std::to_string(members) +
+                                    " members, but a command that cannot lock its keys stores at most " +
+                                    std::to_string(region::kElementsMax) + "; nothing was done"));
   }
-  sent_ = added_;
-  unsent_bytes_ = 0;
-  has_replied_ = c_.failed(co_await c_.ask(std::exchange(next_, request_of(add_, key_))));
-  if (has_replied_ || sent_ < members_) co_return;
-  c_.reply.integer(static_cast<int64_t>(members_));
-  has_replied_ = true;
+  const bool is_split = is_large && c.has_draft();
+  Request write = request_of(replace, key);
+  region::arg::OntoSource::set(write, is_source);
+  size_t taken = 0;
+  do {
+    const size_t end = is_split ? std::min(members, taken + portion_size(c)) : members;
+    for (size_t bytes = 0; taken < end && (!is_split || bytes < kResultPortionBytes); ++taken) {
+      StoredMember member = take_next();
+      bytes += write.args.emplace_back(std::move(member.name)).size();
+      if (has_scores) write.args.push_back(std::move(member.score));
+    }
+    if (c.failed(co_await c.ask(std::move(write)))) co_return;
+    write = request_of(has_scores ? Op::zadd : Op::sadd, key);
+  } while (taken < members);
+  c.reply.integer(static_cast<int64_t>(members));
 }
 
 }  // namespace atolldb::resp

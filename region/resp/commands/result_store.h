@@ -1,13 +1,8 @@
 #pragma once
 // The writing side of the STORE commands. A large result goes to the destination's draft in portions, so the
 // command can free each member as it is written, and other keys are served between the portions.
-//
-//   ResultStore store(c, Op::sreplace, key, is_source, members);
-//   while (store.goes_on()) {
-//     while (store.wants_member()) store.add(next_member());
-//     co_await store.write();
-//   }
 
+#include <functional>
 #include <optional>
 
 #include "region/resp/dispatch/conversation.h"
@@ -34,29 +29,13 @@ inline Request cheap_read_of(BytesView key) {
   return {.op = Op::sismember, .key = Key(key), .args = {Bytes()}};
 }
 
-class ResultStore {
- public:
-  // `replace` is Op::sreplace or Op::zreplace. The object writes the command's reply. The limit on reads
-  // bounds the size of the members.
-  ResultStore(Conversation& c, Op replace, BytesView key, bool is_source, size_t members);
-
-  bool goes_on() const { return !has_replied_; }
-  bool wants_member() const;
-  void add(Bytes&& member);
-  void add(Bytes&& member, Bytes&& score);
-  // Writes the members that have been added since the previous call.
-  Task<> write();
-
- private:
-  void refuse(const Failure& failure);
-
-  Conversation& c_;
-  const BytesView key_;
-  const size_t members_;
-  const Op add_;
-  Request next_;
-  size_t added_ = 0, sent_ = 0, unsent_bytes_ = 0;
-  bool is_split_ = false, asks_for_draft_ = false, has_replied_ = false;
+struct StoredMember {
+  Bytes name, score = {};  // The member of a plain set has no score.
 };
+
+// Replaces the key's content with `members` results of `take_next`, and writes the command's reply. `replace`
+// is Op::sreplace or Op::zreplace. The limit on reads bounds the size of the members.
+Task<> store_result(Conversation& c, Op replace, BytesView key, bool is_source, size_t members,
+                    std::function<StoredMember()> take_next);
 
 }  // namespace atolldb::resp
