@@ -29,8 +29,7 @@ void quit(Call& call) {
 void reset(Call& call) {
   call.session.protocol = Protocol::resp2;
   call.session.who = call.session.shown;
-  call.session.queued.reset();
-  call.session.watched = {};
+  call.session.drop_transaction();
   call.session.subscriber.reset();
   call.node.monitors.erase(call.session.endpoint.handle);
   if (call.session.tracking) call.session.tracking->turn_off();

@@ -147,18 +147,13 @@ Task<> count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
                                                           : parse_number(counted.values[i]).value_or(0));
 }
 
-Task<> help_on_pubsub(Conversation& c) {
-  write_help(c.reply, *find_command(c.words[0]));
-  co_return;
-}
-
 Task<> about_subscriptions(Conversation& c, const Node& node) {
   if (equals(c.words[1], "channels")) return list_subscribed(c, node, pubsub::Kind::channel);
   if (equals(c.words[1], "shardchannels")) return list_subscribed(c, node, pubsub::Kind::shard);
   if (equals(c.words[1], "numpat")) return list_subscribed(c, node, pubsub::Kind::pattern);
   if (equals(c.words[1], "numsub")) return count_subscribed(c, node, pubsub::Kind::channel);
   return equals(c.words[1], "shardnumsub") ? count_subscribed(c, node, pubsub::Kind::shard)
-                                           : help_on_pubsub(c);
+                                           : reply_with_help(c);
 }
 
 constexpr Subcommand kOfPubsub[] = {{"channels", -2, "[<pattern>]", nullptr},

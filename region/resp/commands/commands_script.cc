@@ -57,14 +57,6 @@ std::vector<Request> publications_of(Conversation& c, Response& ran) {
   return requests;
 }
 
-Request lookup_of(const Node& node, const Words<Bytes>& digests) {
-  Request request = request_of(Op::find_scripts, {});
-  for (const Bytes& digest : digests)
-    if (Bytes name = lower(digest); node.scripts->find(name) == nullptr)
-      request.args.push_back(std::move(name));
-  return request;
-}
-
 // EVAL caches the source at once, because clients send EVALSHA after an EVAL without waiting for its reply.
 template <bool by_digest, bool read_only>
 Task<> eval(Conversation& c, const Node& node) {
@@ -77,9 +69,7 @@ Task<> eval(Conversation& c, const Node& node) {
     if (is_new || *text != c.words[1]) text = std::make_shared<const Bytes>(c.words[1]);
   } else if (text == nullptr) {
     c.delay_pipeline();
-    Request lookup = lookup_of(node, std::span(&digest, 1));
-    co_await c.ask(std::move(lookup));
-    text = node.scripts->find(digest);
+    text = co_await find_script(c, node, digest);
   }
   if (text == nullptr)
     co_return c.reply.error(Failure(ErrorCode::no_script, "No matching script. Please use EVAL."));
@@ -147,7 +137,11 @@ Task<> load_script(Conversation& c, const Node& node) {
 
 Task<> scripts_exist(Conversation& c, const Node& node) {
   const Words digests = c.words.from(2);
-  if (Request lookup = lookup_of(node, digests); !lookup.args.empty()) co_await c.ask(std::move(lookup));
+  Request lookup = request_of(Op::find_scripts, {});
+  for (const Bytes& digest : digests)
+    if (Bytes name = lower(digest); node.scripts->find(name) == nullptr)
+      lookup.args.push_back(std::move(name));
+  if (!lookup.args.empty()) co_await c.ask(std::move(lookup));
   c.reply.array(digests.size());
   for (const Bytes& digest : digests) c.reply.integer(node.scripts->find(lower(digest)) != nullptr ? 1 : 0);
 }

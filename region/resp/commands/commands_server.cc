@@ -330,12 +330,10 @@ Task<> reset_statistics(Conversation& c, const Node& node) {
   c.reply.ok();
 }
 
-Task<> help_on_config(Conversation& c) { co_return write_help(c.reply, *find_command(c.words[0])); }
-
 Task<> configure(Conversation& c, const Node& node) {
   if (equals(c.words[1], "get")) return get_settings(c, node);
   if (equals(c.words[1], "set")) return set_settings(c, node);
-  return equals(c.words[1], "resetstat") ? reset_statistics(c, node) : help_on_config(c);
+  return equals(c.words[1], "resetstat") ? reset_statistics(c, node) : reply_with_help(c);
 }
 
 constexpr Subcommand kOfConfig[] = {{"get", -3, "<pattern> ...", nullptr},

@@ -25,12 +25,10 @@ void note_queued_flushes(const Node& node, const Session& session) {
   const std::vector<QueuedCommand>& all = session.queued->commands();
   if (std::ranges::none_of(all, [](const QueuedCommand& one) { return is_flush_command(*one.command); }))
     return;
-  int64_t database = session.database;
+  uint8_t database = session.database;
   for (const QueuedCommand& queued : all) {
     if (is_flush_command(*queued.command)) record_flush(node, session, queued.words, database);
-    if (queued.command->control != Control::select) continue;
-    const int64_t selected = parse_number(queued.words[1]).value_or(-1);
-    if (selected >= 0 && selected < kDatabases) database = selected;
+    database = queued.database_after(database);
   }
 }
 

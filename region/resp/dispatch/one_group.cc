@@ -118,11 +118,7 @@ Task<> run_checked(Conversation& c, const Node& node) {
   if (runs_script && !command.has(Command::kByDigest))
     node.scripts->add(script_digest(c.words[1]), c.words[1]);
   if (runs_script && command.has(Command::kByDigest)) {
-    const Bytes digest = lower(c.words[1]);
-    Request lookup = request_of(Op::find_scripts, {});
-    lookup.args.push_back(digest);
-    if (node.scripts->find(digest) == nullptr) co_await c.ask(std::move(lookup));
-    text = node.scripts->find(digest);
+    text = co_await find_script(c, node, lower(c.words[1]));
     // NOSCRIPT is not recorded, because the client goes on with EVAL under the same idempotency key.
     if (!text) checks.kept_ms = 0;
   }

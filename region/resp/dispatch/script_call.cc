@@ -62,4 +62,10 @@ std::vector<KeyView> ScriptCall::keys_in_group_of(KeyView first) const {
   return all;
 }
 
+Task<region::KnownScripts::Source> find_script(Conversation& c, const Node& node, BytesView digest) {
+  if (node.scripts->find(digest) == nullptr)
+    co_await c.ask({.op = Op::find_scripts, .args = {Bytes(digest)}});
+  co_return node.scripts->find(digest);
+}
+
 }  // namespace atolldb::resp

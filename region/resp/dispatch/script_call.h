@@ -61,4 +61,7 @@ struct ScriptCall {
   const Placement& placement;
 };
 
+// Returns the script's source, or nullptr if no node of the region has it. `digest` is in lower case.
+Task<region::KnownScripts::Source> find_script(Conversation& c, const Node& node, BytesView digest);
+
 }  // namespace atolldb::resp

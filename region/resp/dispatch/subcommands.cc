@@ -51,4 +51,6 @@ void write_help(Writer& reply, const Command& command) {
 
 void run_subcommand(Call& call) { find_subcommand(*find_command(call.words[0]), call.words[1])->run(call); }
 
+Task<> reply_with_help(Conversation& c) { co_return write_help(c.reply, *find_command(c.words[0])); }
+
 }  // namespace atolldb::resp

@@ -21,5 +21,6 @@ std::optional<Failure> subcommand_fault(const Command& command, const std::vecto
 // Answers with the subcommand that the call names.
 void run_subcommand(Call& call);
 void write_help(Writer& reply, const Command& command);
+Task<> reply_with_help(Conversation& c);
 
 }  // namespace atolldb::resp

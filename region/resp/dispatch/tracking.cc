@@ -46,9 +46,7 @@ Tracking::Reads Tracking::reads_of(const Command* command, const std::vector<Byt
   if (!session.queued && is_covered) add(*command, words);
   if (!session.queued || command->control != Control::exec) return reads;
   for (const QueuedCommand& queued : session.queued->commands()) {
-    const int64_t selected =
-        queued.command->control == Control::select ? parse_number(queued.words[1]).value_or(-1) : -1;
-    if (selected >= 0 && selected < kDatabases) database = static_cast<uint8_t>(selected);
+    database = queued.database_after(database);
     // This command may be CLIENT CACHING YES, and tracking too much is harmless.
     is_covered |= settings.mode == Mode::opt_in && queued.command->has(Command::kOnConnection);
     if (is_covered) add(*queued.command, queued.views());

@@ -8,6 +8,11 @@ namespace {
 constexpr size_t kCommandBytes = 64;  // beside its words
 }  // namespace
 
+uint8_t QueuedCommand::database_after(uint8_t before) const {
+  const int64_t selected = command->control == Control::select ? parse_number(words[1]).value_or(-1) : -1;
+  return selected >= 0 && selected < kDatabases ? static_cast<uint8_t>(selected) : before;
+}
+
 size_t Transaction::bytes_of(const std::vector<BytesView>& words) {
   size_t bytes = kCommandBytes;
   for (const BytesView word : words) bytes += sizeof(Bytes) + word.size();

@@ -28,6 +28,8 @@ struct QueuedCommand {
   std::vector<Bytes> words;
 
   std::vector<BytesView> views() const { return {words.begin(), words.end()}; }
+  // Returns the connection's database after this command, which differs only after a valid SELECT.
+  uint8_t database_after(uint8_t before) const;
 };
 
 class Transaction {

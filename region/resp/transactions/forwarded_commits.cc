@@ -37,12 +37,6 @@ std::map<KeyView, std::optional<NodeNumber>, KeyLess> senders_by_group(const Mem
   return senders;
 }
 
-void count_reply(Statistics& statistics, const TransactionPlan& plan, uint32_t index, BytesView reply) {
-  const uint16_t command = plan.commands()[index].command->number;
-  plan.is_lone() ? statistics.go_on(command) : statistics.begin(command);
-  if (reply.starts_with('-')) statistics.fail(reply.substr(1, reply.find('\r') - 1));
-}
-
 // Returns nullptr if a command is malformed or finds no room.
 std::shared_ptr<Transaction> parse_commands(BytesView commands, Room& room) {
   auto transaction = std::make_shared<Transaction>(room);

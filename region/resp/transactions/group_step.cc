@@ -169,10 +169,13 @@ void GroupReplies::fail(const Failure& error, bool reaches_client) {
 
 void GroupReplies::count_call(BytesView reply) const {
   const Piece& piece = pieces_[next_];
-  if (piece.key_word > 1 || piece.left_out != 0) return;
-  const uint16_t command = plan_.commands()[piece.command].command->number;
-  plan_.is_lone() ? statistics_.go_on(command) : statistics_.begin(command);
-  if (reply.starts_with('-')) statistics_.fail(reply.substr(1, reply.find('\r') - 1));
+  if (piece.key_word <= 1 && piece.left_out == 0) count_reply(statistics_, plan_, piece.command, reply);
+}
+
+void count_reply(Statistics& statistics, const TransactionPlan& plan, uint32_t index, BytesView reply) {
+  const uint16_t command = plan.commands()[index].command->number;
+  plan.is_lone() ? statistics.go_on(command) : statistics.begin(command);
+  if (reply.starts_with('-')) statistics.fail(reply.substr(1, reply.find('\r') - 1));
 }
 
 }  // namespace atolldb::resp

@@ -68,4 +68,7 @@ class GroupReplies {
   std::shared_ptr<const Bytes> large_;  // the latest large reply, which an empty reply stands for
 };
 
+// Counts a command of the plan, and its error, after a coordinator or another node has run the command.
+void count_reply(Statistics& statistics, const TransactionPlan& plan, uint32_t index, BytesView reply);
+
 }  // namespace atolldb::resp

@@ -20,12 +20,6 @@ namespace atolldb::resp {
 
 // Returns the only key that a command names, if the command can be a part of that key's update.
 std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words);
-// Returns the first key that a script declares and that is not empty. That key decides the script's group.
-inline std::optional<BytesView> key_of_script(const Command& command, std::span<const BytesView> words) {
-  for (const BytesView key : keys_of(command, words))
-    if (!key.empty()) return key;
-  return std::nullopt;
-}
 // Returns whether a write such as MSET names one key repeatedly and no other, and so makes several requests.
 bool repeats_its_key(const Command& command, std::span<const BytesView> words);
 // Returns whether the command can name several keys, and its effect on one key depends on the others.

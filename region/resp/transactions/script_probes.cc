@@ -71,12 +71,7 @@ Task<> Execution::probe_scripts(Conversation& c) {
     const Command& command = *plan_.commands()[index].command;
     const ScriptCall script = script_call_at(plan_, index);
     const Bytes digest = script.digest(command);
-    if (!sources.contains(digest)) {
-      Request lookup = request_of(Op::find_scripts, {});
-      lookup.args.push_back(digest);
-      if (node_.scripts->find(digest) == nullptr) co_await c.ask(std::move(lookup));
-      sources[digest] = node_.scripts->find(digest);
-    }
+    if (!sources.contains(digest)) sources[digest] = co_await find_script(c, node_, digest);
     Response found;
     if (sources[digest] != nullptr) {
       Request probe = script.request(sources[digest], std::nullopt, !command.has(Command::kWrite),

@@ -506,9 +506,7 @@ TransactionPlan::TransactionPlan(const std::vector<QueuedCommand>& commands, uin
   for (const auto& [key, token] : watched.tokens) watched_groups_[group_of(key)].push_back(key);
   databases_.reserve(commands.size());
   for (const QueuedCommand& queued : commands) {
-    const int64_t selected =
-        queued.command->control == Control::select ? parse_number(queued.words[1]).value_or(-1) : -1;
-    if (selected >= 0 && selected < kDatabases) database = static_cast<uint8_t>(selected);
+    database = queued.database_after(database);
     databases_.push_back(database);
   }
 }
