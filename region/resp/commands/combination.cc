@@ -57,7 +57,7 @@ Task<> Combination::store(Op replace) {
 // A range is the fastest read of a sorted set, but a changing score could put a member into two of its pages.
 Op Combination::first_read_of(const Source& source) const {
   if (!source.may_be_sorted) return Op::smembers;
-  const size_t whole_max = c_.is_in_group ? kElementsAtOnce : region::kRangePageMembers;
+  const size_t whole_max = c_.is_at_coordinator() ? kElementsAtOnce : region::kRangePageMembers;
   const bool is_read_whole = filters_end_ == 1 || read_ > 0 || gathers_;
   return is_read_whole && static_cast<size_t>(source.size) <= whole_max ? Op::zrange : Op::zscan;
 }
@@ -145,7 +145,7 @@ bool Combination::take_sizes(const std::vector<Response>& sizes) {
   if (c_.stores_result && !check_result_size()) return false;
   if (!result_.empty()) return true;  // The reads have begun without a plan.
   plan();
-  gathers_ = !c_.is_in_group && filters_end_ > 1 && query_.sources.front().size <= kWholeSourceMax &&
+  gathers_ = !c_.is_at_coordinator() && filters_end_ > 1 && query_.sources.front().size <= kWholeSourceMax &&
              std::ranges::any_of(std::span(query_.sources).first(filters_end_), &Source::may_be_sorted);
   if (gathers_ && query_.limit != 0) window_ = std::clamp(query_.limit, kLimitedPageMin, kWholeSourceMax + 1);
   return true;

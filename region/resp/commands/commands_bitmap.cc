@@ -180,7 +180,7 @@ class SourcePages {
 
   SourcePages(Conversation& c, const Node& node, BytesView key, bool in_pages)
       : c_(c), next_(in_pages ? request_of(Op::pieces, key) : read_at_once(node, key)) {
-    if (in_pages && c.is_buffered) ask_for_snapshot();
+    if (in_pages && c.runs_on == RunsOn::locked_keys) ask_for_snapshot();
   }
 
   const Request& next() const { return next_; }
@@ -189,7 +189,7 @@ class SourcePages {
     const bool is_first = next_.args.empty();
     if (is_first && page.next.empty()) return Verdict::counts;
     // The command restarts before it opens a snapshot, which it would otherwise leave behind.
-    if (!c_.is_in_group && next_.value.empty()) {
+    if (!c_.is_at_coordinator() && next_.value.empty()) {
       if (crdt::length_in(page.piece.items.front()) > kExtentsAtOnce * crdt::kExtentBytes)
         c_.want_isolation();
       ask_for_snapshot();
@@ -197,8 +197,8 @@ class SourcePages {
     }
     if (is_first) snapshot_ = response.number;
     next_.args = {page.next};
-    return c_.is_in_group || (response.found && response.number == snapshot_) ? Verdict::counts
-                                                                              : Verdict::is_torn;
+    return c_.is_at_coordinator() || (response.found && response.number == snapshot_) ? Verdict::counts
+                                                                                      : Verdict::is_torn;
   }
 
  private:

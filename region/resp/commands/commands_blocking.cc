@@ -253,7 +253,7 @@ Task<> bzpopmax(Conversation& c, const Node& node) {
 }
 
 // Each try is a transaction on both lists. An empty source needs none, so idle workers lock nothing.
-Task<> move_across_groups_or_wait(Conversation& c, const Node& node, int64_t timeout_ms) {
+Task<> blocking_move_across_groups(Conversation& c, const Node& node, int64_t timeout_ms) {
   if (gives_up(c)) co_return;
   const Response length = co_await c.ask(request_of(Op::llen, c.words[1]));
   if (c.failed(length)) co_return;
@@ -275,11 +275,13 @@ Task<> move_across_groups_or_wait(Conversation& c, const Node& node, int64_t tim
   }
 }
 
+// LMOVE between two lists normally arrives here inside the transaction that way_of() has chosen, and goes on
+// in move_between_lists(). Only a move that may wait starts its transactions by itself.
 Task<> move_or_wait(Conversation& c, const Node& node, PopCommand&& command) {
   const bool may_wait = c.blocking.connection != 0;
   if (command.fault == nullptr && may_wait &&
       !node.placement.are_in_one_group({c.words[1], c.database}, {c.words[2], c.database}))
-    return move_across_groups_or_wait(c, node, command.timeout_ms);
+    return blocking_move_across_groups(c, node, command.timeout_ms);
   if (command.fault != nullptr || may_wait || !moves_to_other_list(c, command))
     return pop_or_wait(c, node, std::move(command));
   if (!c.has_draft()) return run_at_coordinator(c, node);

@@ -48,7 +48,7 @@ const char* read_database(BytesView word, Copying& how) {
 std::optional<Failure> fault_of_destination(const Conversation& c, const Copying& how) {
   if (how.database == c.database && c.words[1] == c.words[how.name_at])
     return "ERR source and destination objects are the same";
-  if (how.database != c.database && c.is_in_group)
+  if (how.database != c.database && c.is_at_coordinator())
     return Failure(ErrorCode::cross_slot,
                    "a script cannot copy a key to another database; send the command outside the script");
   return std::nullopt;

@@ -40,7 +40,7 @@ void pop_from_list(Call& call) {
 Task<> lrange(Conversation& c, const Node&) {
   Request request = request_of(Op::lrange, c.words[1]);
   request.args = {c.words[2], c.words[3]};
-  if (c.is_in_group)
+  if (c.is_at_coordinator())
     region::arg::PageSize::set(request, kElementsAtOnce);
   else if (c.runs_by_itself())
     region::arg::PageSize::set(request, -static_cast<int64_t>(region::kElementsMax));

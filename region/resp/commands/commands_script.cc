@@ -76,9 +76,9 @@ Task<> eval(Conversation& c, const Node& node) {
   const ScriptCall script(c.words, c.database, node.placement);
   using region::FirstKey;
   std::optional<BytesView> key = script.deciding_key();
-  const bool learns = key && !c.is_in_group && script.may_leave_group(node);
+  const bool learns = key && !c.is_at_coordinator() && script.may_leave_group(node);
   // A script without a key runs on this node until it uses a key. EXEC has chosen the group of any other.
-  const bool may_move = key ? learns && c.publishes : node.placement.by_slots && !c.is_in_group;
+  const bool may_move = key ? learns && c.publishes : node.placement.by_slots && !c.is_at_coordinator();
   const FirstKey known = key && may_move ? node.scripts->first_key_of(digest) : FirstKey::as_declared;
   if (known == FirstKey::elsewhere) key.reset();
   // Later commands also wait for a script's first call. Some programs send a new source with every EVAL, so

@@ -257,7 +257,7 @@ Task<> zrandmember(Conversation& c, const Node& node) {
   const bool repeats = *count < -1;
   c.delay_pipeline(repeats);
   // Older nodes do not tell the number of members, so their sample has to stand for the whole key.
-  const int64_t among_min = c.is_in_group || node.cluster_has(Ability::format_15) ? 1 : kAmongMin;
+  const int64_t among_min = c.is_at_coordinator() || node.cluster_has(Ability::format_15) ? 1 : kAmongMin;
   const int64_t among = repeats ? std::clamp(-*count, among_min, kAmongMax) : std::abs(*count);
   Response found = co_await c.ask(random_members(Op::zsample, c.words[1], among, c.random));
   for (int64_t few = kAmongLarge;

@@ -10,7 +10,7 @@ class ItemPages {
   // `read` is `smembers`, `hgetall`, `zscan`, `zrange`, `lrange` or `pieces`.
   ItemPages(const Conversation& c, Op read, KeyView key) : next_{.op = read, .key = Key(key)} {
     if (is_range()) next_.args = {"0", "-1"};
-    if (read == Op::zrange) region::arg::InSmallPages::set(next_, c.is_in_group);
+    if (read == Op::zrange) region::arg::InSmallPages::set(next_, c.is_at_coordinator());
     if (read == Op::zrange)
       next_.args.insert(next_.args.begin(), region::kByRank);
     else if (c.has_draft() && read != Op::pieces)

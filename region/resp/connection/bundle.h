@@ -13,7 +13,8 @@
 
 namespace atolldb::resp {
 
-// A request and where its answer belongs.
+// A request and where its answer belongs. A connection appends these to its owner's list `asked`. RespTurns
+// (region/io/ports/resp_shares.h) sends them, and the responses come back through Connection::answer().
 struct Asked {
   Asked(uint32_t slot_in, uint32_t number_in, region::Request&& request_in, region::Who who_in)
       : slot(slot_in), number(number_in), request(std::move(request_in)), who(who_in) {}

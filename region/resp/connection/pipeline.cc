@@ -63,7 +63,7 @@ void Pipeline::begin(const Command& command, const std::vector<BytesView>& words
   if (read_ahead_.has_reply()) return reply_from_read_ahead(command, words);
   if (needs_task(command, words.size()) || !session_.write_checks.empty()) {
     begin_task(command, words, asked);
-    return take_turn(asked);
+    return take_turn(asked);  // A lone command begins with a pause, which ends here if nothing precedes it.
   }
   node_.statistics->begin(command.number);
   Slot slot;
@@ -76,7 +76,7 @@ void Pipeline::begin(const Command& command, const std::vector<BytesView>& words
   if (call.request) return send_request(command, words, call, std::move(slot), asked);
   if (call.task == nullptr) return push_done(std::move(slot));
   slot.begun = read_ahead_.start_time();
-  if (converse(std::move(slot), asked)) block_later_commands(*slots_.back().run.conversation());
+  if (add_task(std::move(slot), asked)) block_later_commands(*slots_.back().run.conversation());
 }
 
 inline void Pipeline::send_request(const Command& command, const std::vector<BytesView>& words, Call& call,

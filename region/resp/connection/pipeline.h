@@ -158,13 +158,13 @@ class Pipeline {
   void begin_task(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
   Conversation& open_conversation(Slot& slot, const std::vector<BytesView>& words, uint8_t database,
                                   region::Who who, Hold&& hold);
-  // Returns false if the task has already ended.
-  bool converse(Slot&& slot, std::vector<Asked>& asked);
+  // Takes the slot of a task that has just begun. Returns false if the task has already ended.
+  bool add_task(Slot&& slot, std::vector<Asked>& asked);
   void block_later_commands(Conversation& conversation) {
     barrier_ = &conversation;
     barrier_writes_ = conversation.writes;
   }
-  void take_asked(uint32_t slot, std::vector<Asked>& asked);
+  void send_requests_of_task(uint32_t slot, std::vector<Asked>& asked);
   void finish_request(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked);
   void deliver(uint32_t number, uint32_t part, region::Response&& response, std::vector<Asked>& asked);
   void continue_task(uint32_t number, std::vector<Asked>& asked);

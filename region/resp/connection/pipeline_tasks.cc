@@ -70,7 +70,7 @@ void Pipeline::begin_task(const Command& command, const std::vector<BytesView>& 
     slot.open_read = OpenRead::first_request;
     items_in_flight_ += slot.items = kItemsOfOpenRead;
   }
-  if (!converse(std::move(slot), asked) || is_open) return;
+  if (!add_task(std::move(slot), asked) || is_open) return;
   if (conversation.sole_group) {
     sole_group_ = std::move(conversation.sole_group);
     group_slot_ = next_slot() - 1;
@@ -90,7 +90,7 @@ void Pipeline::begin_own(const std::function<Task<>(Conversation&)>& task, std::
   Conversation& conversation = slot.run.open({}, session_.protocol, 0, node_, random_, Hold(*node_.room));
   conversation.session = &session_;
   conversation.run(task(conversation));
-  if (converse(std::move(slot), asked)) block_later_commands(conversation);
+  if (add_task(std::move(slot), asked)) block_later_commands(conversation);
 }
 
 // A session that writes weakly has an order only on each key. A request that uses several keys therefore runs
@@ -113,7 +113,7 @@ Conversation& Pipeline::open_conversation(Slot& slot, const std::vector<BytesVie
   return conversation;
 }
 
-bool Pipeline::converse(Slot&& slot, std::vector<Asked>& asked) {
+bool Pipeline::add_task(Slot&& slot, std::vector<Asked>& asked) {
   const Conversation& conversation = *slot.run.conversation();
   if (!slot.run.is_suspended()) {
     session_.closing |= conversation.blocking.gave_up;
@@ -127,13 +127,13 @@ bool Pipeline::converse(Slot&& slot, std::vector<Asked>& asked) {
   if (slot.open_read == OpenRead::none) postponed_.note_coroutine(number);
   exclusive_slots_ += slot.is_exclusive ? 1 : 0;
   slots_.push_back(std::move(slot));
-  conversation.paused_for() == Pause::none ? take_asked(number, asked) : note_pause(slots_.back());
+  conversation.paused_for() == Pause::none ? send_requests_of_task(number, asked) : note_pause(slots_.back());
   return true;
 }
 
 // -- Requests
 
-void Pipeline::take_asked(uint32_t number, std::vector<Asked>& asked) {
+void Pipeline::send_requests_of_task(uint32_t number, std::vector<Asked>& asked) {
   Slot& slot = slots_[number - first_slot_];
   Conversation& outer = *slot.run.conversation();
   Conversation& conversation = outer.active();
@@ -170,7 +170,7 @@ void Pipeline::continue_task(uint32_t number, std::vector<Asked>& asked) {
   if (pause != Pause::none && pause != Pause::isolation) return note_pause(slot);
   if (slot.open_read == OpenRead::first_request) pause_group(slot);
   if (try_restart(number)) return;
-  pause == Pause::none ? take_asked(number, asked) : resume(number, {}, asked);
+  pause == Pause::none ? send_requests_of_task(number, asked) : resume(number, {}, asked);
 }
 
 void Pipeline::end_task(uint32_t number) {

@@ -56,16 +56,15 @@ void CommandRun::begin_coroutine(const Command& command, Call& call, RunsOn site
     open({call.words.begin(), end}, call.reply.protocol(), call.session.database, call.node, call.random,
          Hold(*call.node.room));
   if (!call.request) return begin(command, call.node, site);
-  conversation_->is_in_group = site == RunsOn::write_buffer;
+  conversation_->runs_on = site;
   conversation_->run(in_portions(*conversation_, std::move(*call.request), render_, option_));
   call.request.reset();
 }
 
 void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
   Conversation& c = *conversation_;
-  c.is_in_group = site == RunsOn::write_buffer;
+  c.runs_on = site;
   c.counts_lookups = command.has(Command::kReadOnly);
-  c.is_buffered = site == RunsOn::locked_keys;
   c.run(command.routine(c, node));
 }
 

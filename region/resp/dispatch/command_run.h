@@ -11,10 +11,6 @@
 
 namespace atolldb::resp {
 
-// The requests of a script or transaction run on a `write_buffer` at their coordinator, or reach the buffers
-// of `locked_keys` from the port (locked_groups.h).
-enum class RunsOn : uint8_t { port, write_buffer, locked_keys };
-
 // Estimates the memory of a command's task: its arguments, and one request and response for each or for all.
 size_t task_bytes(const Command& command, const std::vector<BytesView>& words);
 // Returns the error for a command that has too many arguments for its task.

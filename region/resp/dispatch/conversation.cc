@@ -140,11 +140,11 @@ bool Conversation::refuse_to_keep(size_t values, BytesView key) {
 bool Conversation::try_hold(size_t bytes) {
   constexpr size_t kSmallResultBytesMax = 1U << 20;
   Room* const room = hold_.room();
-  if (!stores_result || kept_ <= kSmallResultBytesMax || reserve_ || is_in_group || room == nullptr ||
+  if (!stores_result || kept_ <= kSmallResultBytesMax || reserve_ || is_at_coordinator() || room == nullptr ||
       !room->is_half_full())
     return hold_.grow(bytes);
   // The command restarts as a transaction first, because a later restart would lose the reserve.
-  if (!is_buffered && !std::exchange(wants_isolation_, true)) return hold_.grow(bytes);
+  if (!has_draft() && !std::exchange(wants_isolation_, true)) return hold_.grow(bytes);
   reserve_ = room->try_take_reserve();
   if (!reserve_) return false;
   Hold moved(*reserve_);

@@ -47,6 +47,13 @@ inline constexpr size_t kEntryKinds = 15;
 // Names the forms in which a single command tries to be atomic, and from which it may fall back (fallback.h).
 enum class Attempt : uint8_t { none, group, each_group, lone };
 
+// Says where a command's handler runs, and what its requests act on.
+enum class RunsOn : uint8_t {
+  port,          // The requests go to the keys' coordinators, and each takes effect by itself.
+  write_buffer,  // The handler runs at a coordinator, on the draft of a script or transaction.
+  locked_keys,   // The handler runs at the port, and uses the drafts of several groups (locked_groups.h).
+};
+
 class Conversation {
   const std::vector<Bytes> command_;
 
@@ -77,7 +84,7 @@ class Conversation {
   // If true, each request names its own database. Otherwise the connection's database is used.
   bool names_databases = false;
   Attempt attempt = Attempt::none;
-  bool is_in_group = false;       // The command runs at a coordinator, as part of a transaction.
+  RunsOn runs_on = RunsOn::port;
   bool is_part = false;           // The command runs at the port, as a step of a transaction or a fallback.
   bool has_run = false;           // Even an error in the reply means that the command ran, as in a script.
   bool has_lost_writes = false;   // A transaction has stopped, and its writes may not have taken effect.
@@ -95,10 +102,9 @@ class Conversation {
   pubsub::Grant grant;             // where a script may publish
   // If true, the coroutine publishes its script's messages. Otherwise they stay in the reply, for EXEC.
   bool publishes = false;
-  uint8_t database = 0;        // the connection's database
-  bool is_buffered = false;    // The command runs at the port, but writes to the drafts of locked keys.
-  bool is_cut_short = false;   // A limit has kept stream entries out of the reply, without an error.
-  bool stores_result = false;  // The command writes what it reads to a key, so it has higher limits.
+  uint8_t database = 0;               // the connection's database
+  bool is_cut_short = false;          // A limit has kept stream entries out of the reply, without an error.
+  bool stores_result = false;         // The command writes what it reads to a key, so it has higher limits.
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
   // A command that computes much adds its work here, so that its script or transaction pauses in time.
@@ -176,9 +182,11 @@ class Conversation {
     return Awaiter{{}, *this};
   }
 
+  bool is_at_coordinator() const { return runs_on == RunsOn::write_buffer; }
+  bool has_draft() const { return runs_on != RunsOn::port; }
+
   // A command that runs by itself starts again as a transaction if it asks a second time (way.h). These
   // functions let a handler depart from that rule.
-  bool has_draft() const { return is_in_group || is_buffered; }
   bool runs_by_itself() const { return !has_draft() && !is_part; }
   void forgo_isolation() { forgoes_isolation_ = true; }
   // The command needs several writes, so it starts again at its next request, whatever its row says.

@@ -113,7 +113,7 @@ Task<> in_portions(Conversation& c, Request&& whole, Render render, int64_t opti
 }
 
 bool portion_failed(Conversation& c, Response& portion, size_t done_before) {
-  if (portion.outcome != Outcome::done && done_before > 0 && !c.is_in_group) {
+  if (portion.outcome != Outcome::done && done_before > 0 && !c.is_at_coordinator()) {
     portion.outcome = Outcome::unknown;  // The command as a whole has partly taken effect.
     portion.message = "the first " + std::to_string(done_before) + " are done, and then: " + portion.message;
   }

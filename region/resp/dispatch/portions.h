@@ -16,8 +16,8 @@ inline constexpr size_t kElementsAtOnceOnLockedKey = 1'024;
 
 // The size of the portions of a command that has more than kElementsAtOnce members or fields.
 inline size_t portion_size(const Conversation& conversation) {
-  if (conversation.is_buffered) return kElementsAtOnceOnLockedKey;
-  return conversation.is_in_group ? kElementsAtOnceOnDraft : kElementsAtOnce;
+  if (conversation.runs_on == RunsOn::locked_keys) return kElementsAtOnceOnLockedKey;
+  return conversation.is_at_coordinator() ? kElementsAtOnceOnDraft : kElementsAtOnce;
 }
 
 // Returns whether a command of so many `words` names more than kElementsAtOnce members or fields.

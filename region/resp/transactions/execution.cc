@@ -108,7 +108,8 @@ bool Execution::replies_must_wait(const GroupCommands& group) const {
          (!has_head_ || group.pieces.empty() || group.pieces.front().command != replies_.written());
 }
 
-// Returns the task of the next step.
+// Returns the task of the next step. The only command on keys of an ordinary EXEC needs no transaction, so
+// its step may have the kind `command`.
 Task<> Execution::begin_step(Conversation& c) {
   running_ = std::move(steps_.front());
   steps_.pop_front();

@@ -66,6 +66,8 @@ std::function<bool(LockedGroups&)> check_of_shared_commit(const TransactionPlan&
 
 }  // namespace
 
+// A transaction that meets others on a busy key is forwarded to that key's coordinator, or shares the commit
+// of another connection. Every other transaction passes both branches, and commits in commit_groups().
 Task<> Execution::run_groups(Conversation& c) {
   const std::shared_ptr<SharedCommits> commits = node_.shared_commits;
   std::optional<Member> member;
