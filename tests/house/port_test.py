@@ -8,7 +8,8 @@ import tree
 # Each row has the beginning of a path, what such files must not contain, and what they should use instead.
 RULES = [
     ("region/resp/connection/pipeline",
-     re.compile(r"resp/transactions/|\b(?:Execution|Transaction|LockedGroups|SharedCommits|Control::exec|Way::exec)\b"),
+     re.compile(r"resp/transactions/|\b(?:Execution|Transaction|LockedGroups|SharedCommits|Control::exec|Way::exec|"
+                r"wants_isolation|forgoes_isolation)\b"),
      "a way of way.h"),
     ("region/resp/commands/",
      re.compile(r"resp/connection/|\b(?:Attempt|is_part|is_patient|paused_for|wants_isolation|"

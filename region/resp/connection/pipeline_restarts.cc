@@ -32,17 +32,12 @@ bool Pipeline::try_restart(uint32_t number) {
   const bool asks_again =
       conversation.is_past_first_question() || conversation.paused_for() != Conversation::Pause::none;
   if (!asks_again || slot.is_exclusive || splits_.contains(number) ||
-      (barrier_ != &conversation && slot.open_read == OpenRead::none) ||
-      (conversation.forgoes_isolation() && !conversation.wants_isolation()))
+      (barrier_ != &conversation && slot.open_read == OpenRead::none))
     return false;
-  conversation.forgo_isolation();
-  const Command& command = all_commands()[slot.command];
-  const std::vector<BytesView> words(conversation.words.begin(), conversation.words.end());
-  if (!(conversation.wants_isolation() || restarts_as_transaction(command, words)) ||
-      !can_be_lone(command, words, session_, node_))
-    return false;
-  restart_as_lone(slot);
-  return true;
+  const bool restarts = restarts_as_transaction(all_commands()[slot.command], conversation, node_);
+  conversation.forgo_isolation();  // A task that goes on restarts later only if it asks for isolation.
+  if (restarts) restart_as_lone(slot);
+  return restarts;
 }
 
 // -- Open reads

@@ -64,10 +64,24 @@ bool prefers_availability(const Command& command, const std::vector<BytesView>& 
          !command.has(Command::kLooksFirst);
 }
 
+// Returns false if the command has to run as Way::direct in place of Way::lone.
+bool can_be_lone(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                 const Node& node) {
+  return node.cluster_has(Ability::transactions) && !prefers_availability(command, words, session, node) &&
+         Transaction::bytes_of(words) <= Transaction::kBytesMax;
+}
+
+// The first round of such a command completes it or has no effect, so small collections need no transaction.
+bool has_harmless_first_round(const Command& command, const std::vector<BytesView>& words) {
+  if (command.has(Command::kLooksFirst)) return true;
+  return (command.flags & (Command::kReadOnly | Command::kScript)) == Command::kReadOnly &&
+         sole_key_of(command, words).has_value();
+}
+
 // A weak session cannot use the bundles that keep the order of a group's reads.
 bool may_be_open_read(const Command& command, const std::vector<BytesView>& words, const Session& session,
                       const Node& node) {
-  return !command.has(Command::kWrite | Command::kBlocks) && restarts_as_transaction(command, words) &&
+  return !command.has(Command::kWrite | Command::kBlocks) && has_harmless_first_round(command, words) &&
          !reads_weakly(session.r, node) && !writes_weakly(session.w, node) &&
          node.cluster_has(Ability::transactions);
 }
@@ -148,16 +162,11 @@ void make_patient(region::Request& request, const Session& session) {
   if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
 }
 
-bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words) {
-  if (command.has(Command::kLooksFirst)) return true;
-  return (command.flags & (Command::kReadOnly | Command::kScript)) == Command::kReadOnly &&
-         sole_key_of(command, words).has_value();
-}
-
-bool can_be_lone(const Command& command, const std::vector<BytesView>& words, const Session& session,
-                 const Node& node) {
-  return node.cluster_has(Ability::transactions) && !prefers_availability(command, words, session, node) &&
-         Transaction::bytes_of(words) <= Transaction::kBytesMax;
+bool restarts_as_transaction(const Command& command, const Conversation& c, const Node& node) {
+  if (c.forgoes_isolation() && !c.wants_isolation()) return false;
+  const std::vector<BytesView> words(c.words.begin(), c.words.end());
+  return (c.wants_isolation() || has_harmless_first_round(command, words)) &&
+         can_be_lone(command, words, *c.session, node);
 }
 
 }  // namespace atolldb::resp

@@ -44,11 +44,7 @@ void make_patient(region::Request& request, const Session& session);
 // This extends the timeout, because large commands on one key run one at a time and may each take seconds.
 inline constexpr uint32_t kLonePatienceMs = 30'000;
 
-// Returns whether a direct command that asks a second time has to begin again as a transaction. The first
-// round of such a command has no effect, so small collections cost nothing extra.
-bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words);
-// Returns false if the command has to run as Way::direct in place of Way::lone.
-bool can_be_lone(const Command& command, const std::vector<BytesView>& words, const Session& session,
-                 const Node& node);
+// Returns whether a direct command that asks a second time, or asks for isolation, begins again as Way::lone.
+bool restarts_as_transaction(const Command& command, const Conversation& c, const Node& node);
 
 }  // namespace atolldb::resp
