@@ -88,6 +88,32 @@ class Ward : public Stage {
   }
 };
 
+// The first of two nodes is a quorum by itself. Its proposal stands for the claim of a token.
+void lone_quorum_proposes(uint64_t seed) {
+  Stage stage(Stage::options(seed, 2, 1));
+  World& world = stage.world;
+  world.answer_join = [](BytesView, const topology::Revision& now, uint64_t, const auto& propose) {
+    topology::Revision next = now;
+    ++next.number;
+    return Result<Bytes>(propose(std::move(next)));
+  };
+  world.kill(0, true);
+  world.start(0);
+  world.run_for(Duration::seconds(5));
+  const auto chooses_within = [&](int64_t ms) {
+    const uint64_t number = world.revision().number;
+    stage.call(0, {.op = region::Op::join});
+    return world.run_until([&] { return world.revision().number > number; }, Duration::millis(ms));
+  };
+  expect(chooses_within(1'400), "a node with a witness chooses no revision");
+  world.run_for(Duration::seconds(2));
+  world.kill(1, true);
+  const uint64_t number = world.revision().number;
+  expect(!chooses_within(1'400), "a node chooses a revision before any peer can have voted");
+  world.run_for(Duration::seconds(3));
+  expect(world.revision().number > number, "a lone quorum waits for a dead peer");
+}
+
 void two_nodes_die_and_return(uint64_t seed) {
   Ward ward(seed, {.out_after_s = 10});
   ward.write_all("first");
@@ -374,6 +400,7 @@ const std::map<std::string, HealingRun, std::less<>>& all_healing_runs() {
       {"healing: two at once", two_nodes_die_at_once},
       {"healing: interrupted operator", operator_was_interrupted},
       {"healing: interrupted steward", steward_was_interrupted},
+      {"healing: lone quorum", lone_quorum_proposes},
       {"healing: absent operator", operator_has_left},
       {"healing: edited file", file_was_edited},
       {"healing: applied file", node_dies_after_new_file},

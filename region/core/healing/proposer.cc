@@ -12,6 +12,15 @@ namespace atolldb::region {
 namespace {
 constexpr Duration kAttemptMax = Duration::seconds(10);
 constexpr unsigned kBallotRoundShift = 32;  // The bits below the round are random.
+constexpr Duration kWitnessWait = Duration::seconds(2);
+
+// A node that is a quorum by itself would choose a second revision if its disk were rolled back or cloned.
+// The votes of its peers prevent that, so the node waits for them briefly.
+bool awaits_witnesses(const NodeState& node, const std::set<NodeNumber>& given, Instant began) {
+  const auto has_voted = [&given](const auto& peer) { return given.contains(peer.first); };
+  return node.now.monotonic - began < kWitnessWait && !std::ranges::all_of(node.peers.all(), has_voted) &&
+         are_enough(node.revision, std::set{node.self}) && !canary("lone_quorum_needs_no_witness");
+}
 }  // namespace
 
 void Proposer::begin(const topology::Revision& wish) {
@@ -55,7 +64,8 @@ void Proposer::on_vote(NodeNumber from, const FileVote& vote) {
 // The quorum is that of the revision before the proposed one, so nothing counts once the node has a later
 // one.
 void Proposer::advance() {
-  while (is_busy() && node_.revision.number + 1 == ballot_.number && are_enough(node_.revision, given_)) {
+  while (is_busy() && node_.revision.number + 1 == ballot_.number && are_enough(node_.revision, given_) &&
+         !awaits_witnesses(node_, given_, began_)) {
     if (state_ == State::preparing)
       begin_to_accept();
     else
