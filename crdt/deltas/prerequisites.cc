@@ -14,6 +14,8 @@ bool add_prerequisites(const Prerequisites& prerequisites, Bytes& update) {
   return true;
 }
 
+Bytes as_unordered(BytesView update) { return Bytes(kUnorderedHead).append(without_prerequisites(update)); }
+
 Prerequisites prerequisites_of(BytesView update) {
   Prerequisites prerequisites;
   if (!has_prerequisites(update)) return prerequisites;

@@ -26,6 +26,11 @@ inline bool has_prerequisites(BytesView update) { return update.starts_with(kPre
 // Puts the envelope around an encoded update, unless the list is empty. Returns false, and changes nothing,
 // if the result would exceed the size of an update.
 [[nodiscard]] bool add_prerequisites(const Prerequisites& prerequisites, Bytes& update);
+// The receiver of an update empties its list of prerequisites if a sync has brought one of them, because that
+// sync may lack the moved data. Every replica then keeps what the update removes.
+Bytes as_unordered(BytesView update);
+inline constexpr BytesView kUnorderedHead = "\x93\x06\x90";
+inline bool is_unordered(BytesView update) { return update.starts_with(kUnorderedHead); }
 // Returns an empty list if the update has no valid envelope.
 Prerequisites prerequisites_of(BytesView update);
 // Returns the update inside the envelope, or no bytes if the envelope is broken. Requires:

@@ -109,6 +109,7 @@ class Node {
   void reject_waiting_requests() { router_.reject_waiting(); }
   void judge_protection() { versions_.judge_protection(); }
   Work& work() { return state_.work; }
+  Journal& journal() { return state_.journal; }
   StoreRows& rows() { return state_.held.rows; }
   // These two are for events that change a partition; see Coordinators::wake(). The next two change nothing.
   Partition* wake(PartitionId id) { return partitions_.wake(id); }

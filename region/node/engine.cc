@@ -17,6 +17,7 @@
 #include "region/node/events/notifier.h"
 #include "region/node/health.h"
 #include "region/node/key_scan.h"
+#include "region/node/moved_data.h"
 #include "region/node/races/race_detector.h"
 #include "region/node/readiness.h"
 #include "region/node/region_report.h"
@@ -340,6 +341,12 @@ class Engine::Impl {
     else
       response = region::rejected(forgotten.error());
   }
+  void answer_moved_data(const region::Request& request, region::Response& response) {
+    response = read_moved_data(node, request.value);
+  }
+  void end_moved_data(const region::Request& /*request*/, region::Response& /*response*/) {
+    drop_moved_data(node);
+  }
   void repair_time(const region::Request& /*request*/, region::Response& response) {
     const Result<uint64_t> ms = node.repair_time();
     response = ms ? region::Response{.number = static_cast<int64_t>(*ms)} : region::rejected(ms.error());
@@ -587,6 +594,7 @@ void Engine::handle_tick(Now now) {
   impl_->node.handle_tick(now);
   impl_->follow_regions();
   impl_->streams.handle_tick(now);
+  tend_moved_data(impl_->node, impl_->streams.shipments());
   impl_->confirmations.handle_tick(now.monotonic);
   impl_->detours.handle_tick(now);
   impl_->broker.handle_tick(now.monotonic);

@@ -2,6 +2,7 @@
 events_with_canaries = files(
   'events/due_keys.cc',
   'events/notifier.cc',
+  'moved_data.cc',
   'quorum_survey.cc',
   'readiness.cc',
   'region_report.cc',

@@ -22,7 +22,6 @@ region::RegionReport region_report(const region::Node& node, const wan::Streams&
   out.has_given_notice = state.has_given_notice || !state.host.gives_notice;
   out.is_idle = state.work.load.waiting == 0 && node.hints().all().empty() && !users.has_unshipped_changes();
   out.shipped_ms = streams.shipments().until_ms(state.topology.placement.partitions);
-  out.unordered_ms = streams.shipments().unordered_until_ms();
   for (const auto& [id, partition] : node.partitions()) {
     if (!partition->is_member()) continue;
     ++out.held;

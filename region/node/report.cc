@@ -412,6 +412,12 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const region::Memory::Needs needs = node.recovery_needs();
   json awaited_nodes = json::array();
   for (const NodeNumber number : needs.nodes) awaited_nodes.push_back(state.name_of(number));
+  json moved_data = json::object();
+  const region::KeptRows& kept = state.held.rows.kept();
+  for (const auto& [origin, since_ms] : kept.repairs()) {
+    const char* const with_rows = state.is_present(origin) ? "kept" : "due";
+    moved_data[state.revision.file.region(origin).name] = kept.has_rows() ? with_rows : "none";
+  }
   json status{
       {"node", state.name_of(state.self)},
       {"region", state.home().name},
@@ -437,6 +443,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"regions_apart", state.host.regions_apart()},
       {"why_joining", node.why_joining()},
       {"lost_writes", needs.consent || state.own.loss == region::WriteLoss::unaccepted},
+      {"moved_data", moved_data},
       {"awaits_consent", needs.consent},
       {"awaits_regions", needs.regions},
       {"awaited_nodes", awaited_nodes},

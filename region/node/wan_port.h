@@ -75,6 +75,7 @@ class WanPort final : public wan::Port {
   bool may_have_prerequisites(PartitionId partition, const crdt::DotSet& dots) const override {
     return node_.peek(partition)->backlog.dependent.intersects(dots);
   }
+  crdt::DotSet unordered(PartitionId partition) const override { return node_.peek(partition)->unordered(); }
   void mark_all(crdt::Hlc stamp) override { node_.rounds().begin(stamp); }
   bool mark(PartitionId partition, crdt::Hlc at_least, bool entered) override;
   crdt::Hlc marked(PartitionId partition) const override {

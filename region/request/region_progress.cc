@@ -42,14 +42,6 @@ uint64_t shipped_until_ms(const RegionReports& reports, RegionId region) {
   return latest;
 }
 
-bool may_lack_moved_data(const RegionReports& reports, RegionId region) {
-  const uint64_t safe_ms = shipped_until_ms(reports, region);
-  for (const auto& [node, report] : reports)
-    for (const auto& [from, ms] : report.unordered_ms)
-      if (from == region && ms > safe_ms) return true;
-  return false;
-}
-
 // The reports of the voting nodes that use the present revision, by region and partition.
 class RegionProgress::View {
  public:

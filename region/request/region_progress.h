@@ -40,11 +40,8 @@ struct RegionReport {
   std::vector<ReplicaReport> replicas;
   // For each other region, a time before which all its writes have reached this region (wan::Shipments).
   std::vector<std::pair<RegionId, uint64_t>> shipped_ms;
-  // For some regions, the time until which their moves could reach this region out of order (rule 117).
-  std::vector<std::pair<RegionId, uint64_t>> unordered_ms;
   void fields(auto& io) {
     io(revision, votes, has_given_notice, is_idle, held, fetched, replicas, shipped_ms);
-    io.behind(!unordered_ms.empty(), unordered_ms);
   }
 };
 using RegionReports = std::map<NodeNumber, RegionReport>;
@@ -55,9 +52,6 @@ Result<RegionReport> decode_report(BytesView bytes);
 
 // Returns the latest time before which all writes of `region` are known to be in another region, or 0.
 uint64_t shipped_until_ms(const RegionReports& reports, RegionId region);
-// Returns whether an unfinished repair from `region` may have brought the removal of a move without its
-// addition (rule 117).
-bool may_lack_moved_data(const RegionReports& reports, RegionId region);
 
 class RegionProgress {
  public:

@@ -256,8 +256,8 @@ Does what(Op op) {
                                               {Op::changes, Does::all},
                                               {Op::event_flags, Does::ask},
                                               {Op::set_event_flags, Does::operate}};
-  if (op == Op::get_many || op == Op::report_backup) return Does::all;
-  if (op == Op::forget_backups) return Does::operate;
+  if (op == Op::get_many || op == Op::report_backup || op == Op::moved_data) return Does::all;
+  if (op == Op::forget_backups || op == Op::drop_moved_data) return Does::operate;
   if (op == Op::slow_log) return Does::ask_node;
   if (op == Op::settle || op == Op::forwarded_transaction) return Does::operate;
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;

@@ -34,6 +34,15 @@ bool AwaitedUpdates::try_meet(const Stream& stream, const crdt::Prerequisites& p
   return are_met;
 }
 
+bool AwaitedUpdates::is_any_unordered(const Stream& stream, const crdt::Prerequisites& prerequisites) const {
+  return std::ranges::any_of(prerequisites, [&](const crdt::Prerequisite& one) {
+    if (raw(one.partition) >= port_.placement().partitions) return false;
+    const auto at = awaited_.find({one.partition, stream.second});
+    return (at != awaited_.end() && at->second.unordered.contains(one.dot)) ||
+           (port_.coordinates(one.partition) && port_.unordered(one.partition).contains(one.dot));
+  });
+}
+
 // All replicas are asked unless the coordinator is known. Only the coordinator answers.
 void AwaitedUpdates::ask(const Stream& stream, RegionId region, NodeNumber coordinator,
                          const crdt::DotSet& dots) {
@@ -53,6 +62,7 @@ std::set<AwaitedUpdates::Stream> AwaitedUpdates::handle_answer(NodeNumber from, 
     if (!canary("answer_carries_no_time")) port_.follow_stamp(answer.stamp);
   }
   awaited.met.join(answer.dots);
+  awaited.unordered.join(answer.unordered);
   awaited.asked.subtract(answer.dots);
   return std::exchange(awaited.waiting, {});
 }
@@ -89,7 +99,9 @@ crdt::DotSet AwaitedUpdates::committed_of(const Stream& stream) const {
 
 void AwaitedUpdates::answer(NodeNumber to, const Stream& stream, crdt::DotSet dots) {
   Bytes bytes;
-  encode(Committed{stream.first, stream.second, std::move(dots), port_.stamp()}, bytes, port_.dot_form());
+  encode(
+      Committed{stream.first, stream.second, std::move(dots), port_.stamp(), port_.unordered(stream.first)},
+      bytes, port_.dot_form());
   port_.send(to, bytes);
 }
 

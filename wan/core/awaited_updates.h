@@ -32,6 +32,8 @@ class AwaitedUpdates {
 
   // Returns whether an update of `stream` need not wait for these prerequisites. Otherwise asks for them.
   bool try_meet(const Stream& stream, const crdt::Prerequisites& prerequisites);
+  // Returns whether one of these met prerequisites may lack its data, because a sync has brought it.
+  bool is_any_unordered(const Stream& stream, const crdt::Prerequisites& prerequisites) const;
   // These return the streams that may have an update whose wait has ended.
   std::set<Stream> handle_committed(const Stream& stream);
   std::set<Stream> handle_answer(NodeNumber from, const Committed& answer);
@@ -42,6 +44,7 @@ class AwaitedUpdates {
   struct Awaited {
     crdt::DotSet met;             // These updates are committed here, or their region has lost them.
     crdt::DotSet asked, overdue;  // `overdue` has the updates that were open in the previous period, too.
+    crdt::DotSet unordered;
     std::set<Stream> waiting;
     NodeNumber coordinator{};  // This node has given the last answer.
     uint32_t idle_periods = 0;

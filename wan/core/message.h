@@ -200,8 +200,12 @@ struct Committed {
   PartitionId partition{};
   RegionId region{};
   crdt::DotSet dots;
-  crdt::Hlc stamp;  // This is the sender's present time.
-  void fields(auto& io) { io(partition, region, dots, stamp); }
+  crdt::Hlc stamp;              // This is the sender's present time.
+  crdt::DotSet unordered = {};  // See Port::unordered().
+  void fields(auto& io) {
+    io(partition, region, dots, stamp);
+    io.behind(!unordered.empty(), unordered);
+  }
 };
 struct Unheard {  // Says that the sender hears nothing on the receiver's connection (reach.h).
   void fields(auto&) {}

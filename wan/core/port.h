@@ -128,6 +128,8 @@ class Port {
   virtual bool may_have_prerequisites(PartitionId /*partition*/, const crdt::DotSet& /*dots*/) const {
     return false;
   }
+  // Returns the updates that a sync may have brought together with a later removal of their data (rule 117).
+  virtual crdt::DotSet unordered(PartitionId /*partition*/) const { return {}; }
   // A sync is about to be offered in place of these updates, which the stream could deliver too.
   virtual void note_offered(PartitionId /*partition*/, const crdt::DotSet& /*dots*/) {}
   virtual Placement placement() const { return {}; }

@@ -2,7 +2,7 @@
 // Remembers up to which moment this region has all writes of each other region. An operator who gives a
 // region up thus learns which writes may be lost (docs/internals/replication.md, rule 29), and a returning
 // region learns when it has caught up (rule 109). The coordinators of the other region report that moment in
-// Shipped messages. Nothing here is durable, and no rule of replication depends on it.
+// Shipped messages. The moment also ends the keeping of moved data (rule 117). Nothing here is durable.
 
 #include <algorithm>
 #include <cstdint>

@@ -164,7 +164,7 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
       if (unsent_age_ms < *age_ms) sent_to.insert(sending_.at({partition, region}).target);
     }
     // The sync may still be scanning at the next sweep, and then brings the moves until that time too.
-    if (!ms && needs_sync(partition, region) && !canary("unordered_moves_are_concealed"))
+    if (!ms && needs_sync(partition, region))
       unordered_until_ms_[region] = now_ms + 2 * kSweepEvery.as_millis();
     if (!ms || !port_.leads_surely(partition)) continue;
     Shipments::add(partitions, partition);
@@ -181,18 +181,11 @@ void Streams::prepare_shipped(RegionId region, const std::vector<PartitionId>& c
   if (longest_ms >= kLimitedLagMs || (absent != 0 && passed_until_ms == 0)) lagging_.insert(region);
 }
 
-bool Streams::sends_unordered_moves(RegionId region) const {
-  const auto at = unordered_until_ms_.find(region);
-  return at != unordered_until_ms_.end() && at->second != 0 && port_.agreed_time_ms(now_) < at->second;
-}
-
 void Streams::append_shipped(NodeNumber to, Bytes& frame) {
   const RegionId region = port_.region_of(to);
   if (region == port_.region() || frame.size() > kExtendedMax) return;
   if (shipped_to_.size() <= raw(to)) shipped_to_.resize(size_t{raw(to)} + 1);
-  // A receiver must hear of unordered moves before it has their sync, so every frame tells it then.
-  if (std::exchange(shipped_to_[raw(to)], sweeps_) != sweeps_ || sends_unordered_moves(region))
-    frame += shipped_[region];
+  if (std::exchange(shipped_to_[raw(to)], sweeps_) != sweeps_) frame += shipped_[region];
 }
 
 void Streams::on(const Shipped& m) {

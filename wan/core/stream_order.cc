@@ -156,9 +156,15 @@ Backlog::Entered Streams::enter(const Key& key, BytesView delta, const crdt::Dot
       }
     }
   }
+  Bytes unordered;
   if (crdt::has_prerequisites(delta) && !port_.clock(partition).contains(head->dot) &&
-      !canary("arrival_passes_prerequisites") && !awaited_.try_meet(key, crdt::prerequisites_of(delta)))
-    return has_live_sender(key) ? Backlog::Entered::not_now : Backlog::Entered::never;
+      !canary("arrival_passes_prerequisites")) {
+    const crdt::Prerequisites prerequisites = crdt::prerequisites_of(delta);
+    if (!awaited_.try_meet(key, prerequisites))
+      return has_live_sender(key) ? Backlog::Entered::not_now : Backlog::Entered::never;
+    if (awaited_.is_any_unordered(key, prerequisites) && !canary("synced_prerequisite_is_trusted"))
+      delta = unordered = crdt::as_unordered(delta);
+  }
   if (port_.enter(partition, delta)) return Backlog::Entered::yes;
   return port_.may_enter(partition) ? Backlog::Entered::behind : Backlog::Entered::not_now;
 }

@@ -337,7 +337,6 @@ class Streams final : private MessageHandler {
   Limit limit_of(RegionId region) const;
   crdt::DotSet unacknowledged(PartitionId partition, RegionId region) const;
   bool needs_sync(PartitionId partition, RegionId region) const;
-  bool sends_unordered_moves(RegionId region) const;
   void prepare_shipped();
   void prepare_shipped(RegionId region, const std::vector<PartitionId>& coordinated);
   void report_changing_lag();

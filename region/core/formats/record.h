@@ -16,6 +16,7 @@
 #include "region/core/formats/clock_report.h"
 #include "region/core/formats/entry.h"
 #include "region/core/formats/history_gap.h"
+#include "region/core/formats/moved_key.h"
 #include "region/core/formats/watermark_messages.h"
 #include "topology/region_placement.h"
 
@@ -145,11 +146,14 @@ struct PullChunkRecord {
   Epoch entered = {};
   crdt::Hlc stamp;
   std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};
+  std::vector<MovedKey> moved_keys = {};
   void fields(auto& io) {
     io(partition, cursor, units, next, last, committed, ids_forgotten_ms, request_ids, entries);
-    io.behind(entered.number != 0 || stamp != crdt::Hlc{} || !journalled.empty(), entered);
-    io.behind(stamp != crdt::Hlc{} || !journalled.empty(), stamp);
-    io.behind(!journalled.empty(), journalled);
+    const bool has_keys = !journalled.empty() || !moved_keys.empty();
+    io.behind(entered.number != 0 || stamp != crdt::Hlc{} || has_keys, entered);
+    io.behind(stamp != crdt::Hlc{} || has_keys, stamp);
+    io.behind(has_keys, journalled);
+    io.behind(!moved_keys.empty(), moved_keys);
   }
 };
 // The following chunks come from this node, and the sync can be resumed (rule 115). Stored chunks behind the

@@ -10,6 +10,7 @@
 #include "crdt/encoding/digest.h"
 #include "region/core/formats/entry.h"
 #include "region/core/formats/history_gap.h"
+#include "region/core/formats/moved_key.h"
 
 namespace atolldb::region {
 
@@ -110,11 +111,13 @@ struct Chunk {
   crdt::Hlc covered = {};
   uint64_t bytes_left = 0;  // This estimates the size of all later chunks.
   bool is_resumable = false;
-  crdt::DotSet awaited = {};  // See ResumePoint.
+  crdt::DotSet awaited = {};              // See ResumePoint.
+  std::vector<MovedKey> moved_keys = {};  // Only the last chunk has these.
   void fields(auto& io) {
     io(partition, id, scan, clock, cursor, units, next, last, vote, promised, committed, lost_epoch,
        ids_forgotten_ms, request_ids, entries);
-    const bool with_size = bytes_left > 0 || is_resumable, with_covered = with_size || covered != crdt::Hlc{};
+    const bool with_size = bytes_left > 0 || is_resumable || !moved_keys.empty(),
+               with_covered = with_size || covered != crdt::Hlc{};
     const bool with_serial = serial > 0 || with_covered;
     const bool with_equal = with_serial || !equal.empty(),
                with_journalled = with_equal || !journalled.empty(),
@@ -126,6 +129,7 @@ struct Chunk {
     io.behind(with_serial, serial);
     io.behind(with_covered, covered);
     io.behind(with_size, bytes_left, is_resumable, awaited);
+    io.behind(!moved_keys.empty(), moved_keys);
   }
 };
 // Carries bytes of an encoded Chunk to another region (rule 94). An empty part only asks for a ChunkAck.

@@ -313,8 +313,9 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   }
   if (!running.lost && try_delegate(partition, from, chunk)) return;
   PullChunkRecord record{
-      chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.committed,
-      chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};
+      chunk.partition, chunk.cursor,           chunk.units,       chunk.next,    chunk.last,
+      chunk.committed, chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered,
+      chunk.stamp,     chunk.journalled,       chunk.moved_keys};
   if (!is_near(from) && brings_own(partition, chunk))
     record.ids_forgotten_ms =
         std::max(work_.hlc.highest().wall_ms(), node_.data_time_ms()) + crdt::HybridClock::kDriftMaxMs;
@@ -453,6 +454,7 @@ void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, 
   if (!record.last) return;
   partition.enter_epoch(record.entered);
   partition.raise_stamp(record.stamp);
+  partition.take_moved_keys(record.moved_keys);
 }
 
 void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {

@@ -112,6 +112,7 @@ Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& ch
   if (!decoded) return decoded.error();
   const auto* record = std::get_if<PullChunkRecord>(&*decoded);
   if (record == nullptr) return Error{Errc::corrupt, "what was kept aside is no chunk"};
+  if (partition.staging.merged() == 0) partition.watch_sync();
   if (is(kRows, record->cursor)) {
     constexpr size_t kOwnBytesMax = 32 * kChunkBytes;
     const BytesView next = is(kRows, record->next) ? record->next.substr(1) : BytesView();
@@ -191,6 +192,7 @@ Status Exchanges::replay(Partition& partition, const PullAbandonRecord& /*record
   partition.data().abandon_pull();
   partition.note_changed();
   held_.rows.drain(batch);
+  partition.end_watches();
   return journal_.commit_replayed(std::move(batch));
 }
 

@@ -150,6 +150,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
       !is_held && record.verdict == Verdict::none && is_fresh(delta.dot(), record.epoch, record.stamp);
   raise_stamp(entry.stamp);
   last_changes.note(delta, entry.stamp);
+  note_move(delta, entry.delta);
   const SharedBytes shared = is_shared ? share_logged_update(batch) : SharedBytes();
   if (!waits) {
     if (is_held) conditional.remove(held);
@@ -277,6 +278,7 @@ void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView
   }
   merge_rows(delta, encoded, fresh, batch, shared);
   held_.rows.drain(batch);
+  end_watches();
   const Dot dot = delta.dot();
   request_ids.remember(request_id, dot, batch);
   commits.enter(dot, delta.key, entry_stamp, more_keys);
@@ -406,6 +408,7 @@ bool Partition::store_rows() {
   dirty_ = true;
   storage::Batch batch;
   held_.rows.drain(batch);
+  end_watches();
   if (held_.damaged.contains(id)) return false;
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
   return true;
@@ -444,6 +447,9 @@ void Partition::erase_all(storage::Batch& batch) {
   backlog.clear();  // Otherwise the backlog would keep sending erased updates, and wait for their commit.
   progress_order.restart();
   remote.forget_watermarks();
+  own_moves_ = foreign_moves_ = {};
+  unordered_.clear();
+  end_watches();
 }
 
 void Partition::reset(storage::Batch& batch) {
@@ -491,6 +497,7 @@ void Partition::unstage(storage::Batch& batch) {
   last_changes.forget_floor();
   if (data_.pulling()) chunk_ends_.emplace(data_.pull_cursor());
   if (!staging.is_merging()) chunk_ends_.clear();
+  end_watches();
 }
 
 bool Partition::may_show_part(KeyView key) const {

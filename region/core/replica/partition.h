@@ -33,6 +33,7 @@
 #include "region/core/replica/entered_deltas.h"
 #include "region/core/replica/epochs.h"
 #include "region/core/replica/last_changes.h"
+#include "region/core/replica/moved_keys.h"
 #include "region/core/replica/outbox_index.h"
 #include "region/core/replica/progress_watch.h"
 #include "region/core/replica/remote_progress.h"
@@ -304,6 +305,19 @@ class Partition {
   // Returns whether a fully received sync still has rows to merge, and not only the deltas that follow them.
   bool rows_ahead() const { return staging.complete() && (staging.merged() == 0 || data_.pulling()); }
 
+  // -- Moves in repairs (partition_moves.cc)
+
+  // Returns the keys that a sync has to name: those of this region's unconfirmed moves, and those of the
+  // moves that an unfinished repair has brought.
+  std::vector<MovedKey> moved_keys() const;
+  void take_moved_keys(const std::vector<MovedKey>& keys);
+  // From watch_sync() until end_watches(), the node keeps what the moved keys lose.
+  void watch_sync();
+  void end_watches();
+  // Returns the updates that may have come by a sync together with a later removal of their data.
+  const crdt::DotSet& unordered() const { return unordered_; }
+  void forget_moves_of(RegionId origin);
+
   // -- Checkpoints and recovery (partition_recovery.cc)
 
   // Returns whether the state has changed since the last checkpoint.
@@ -374,6 +388,9 @@ class Partition {
   bool carry_out_plain(const Epoch& judged, const PlainWrite& write);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys);
   void erase_all(storage::Batch& batch);
+  void note_move(const crdt::Delta& delta, BytesView update);  // The update is not merged yet.
+  void add_moved_key(const MovedKey& key);
+  void restore_moves(const std::vector<MovedKey>& keys, crdt::DotSet&& unordered);
 
   struct KnownMembers {
     Members members;
@@ -395,6 +412,8 @@ class Partition {
   // This says which update the checkpoints hold for this partition.
   enum class SavedMerge : uint8_t { none, earlier, present } saved_merge_ = SavedMerge::none;
   Coordinator* coordinator_ = nullptr;
+  MovedKeys own_moves_, foreign_moves_;
+  crdt::DotSet unordered_;
 };
 
 using Partitions = std::map<PartitionId, std::unique_ptr<Partition>>;

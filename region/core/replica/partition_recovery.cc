@@ -62,10 +62,13 @@ struct State {
   uint64_t measured_bytes = 0, largest_leaf_bytes = 0;  // See HeldRows::Size.
   bool has_scrub = false;                               // This is set for writing, and is not stored.
   crdt::DotSet dependent;                               // See Backlog::dependent.
+  std::vector<MovedKey> moved_keys;
+  crdt::DotSet unordered;
   void fields(auto& io) {
     io(committed, confirmed, promised, stamp, lost_epoch, ids_forgotten_ms, ids, exchanging, sync.clock,
        sync.staged, sync.merged, sync.complete, data);
-    const bool with_scrub = has_scrub || !dependent.empty();
+    const bool with_dependent = !moved_keys.empty() || !dependent.empty(),
+               with_scrub = has_scrub || with_dependent;
     const bool has_covered = with_scrub || !covered.empty(), has_sizes = has_covered || !sizes.empty();
     const bool has_merge = is_half_merged || has_sizes, has_changes = has_merge || !changes.empty(),
                has_receipts = has_changes || !receipts.empty();
@@ -88,7 +91,8 @@ struct State {
     io.behind(has_sizes, sizes);
     io.behind(has_covered, covered);
     io.behind(with_scrub, scrub, measured_bytes, largest_leaf_bytes);
-    io.behind(!dependent.empty(), dependent);
+    io.behind(with_dependent, dependent);
+    io.behind(!moved_keys.empty(), moved_keys, unordered);
   }
 };
 
@@ -129,6 +133,7 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   if (data_.clock().covers(delta->dots)) return ok();
   if (canary("dot_forgotten") && delta->dot().counter % 8 == 0) return ok();
   const Dot dot = delta->dot();
+  note_move(*delta, record.delta);
   if (is_pending(record.verdict, record.judged)) {
     keep(dot, {delta->key, record.stamp, SharedBytes::copy_of(record.delta), record.epoch, record.verdict,
                record.judged, at, true, Bytes(record.request_id), delta->more_keys()});
@@ -264,6 +269,8 @@ storage::MetaEncoder Partition::snapshot_state() const {
   }
   state.ages = backlog.ages.groups();
   if (!backlog.confirmed().covers(backlog.dependent)) state.dependent = backlog.dependent;
+  state.moved_keys = moved_keys();
+  state.unordered = unordered_;
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
   for (const auto& [dot, p] : conditional.pending())
@@ -325,6 +332,8 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   remote.cover(state.covered);
   backlog.ages.restore(std::move(state.ages));
   backlog.dependent = std::move(state.dependent);
+  restore_moves(state.moved_keys, std::move(state.unordered));
+  if (!state.is_half_merged) end_watches();
   conflicts.restore(start);
   held_.fences.reload(id);
   if (held_.deadlines.reload(id)) data_.read_time().note_dated();

@@ -114,6 +114,7 @@ size_t Partition::merge_on() {
   storage::Batch batch = take_merge_step();
   if (work_.key_observer != nullptr && !data_.is_half_merged()) work_.key_observer->after_merge(*this, true);
   held_.rows.drain(batch);
+  end_watches();
   has_abandoned_merge_ = held_.damaged.contains(id);
   if (has_abandoned_merge_) {
     data_.abandon_steps();  // The partition is fetched again.
@@ -134,6 +135,7 @@ Status Partition::commit_replayed_merge(storage::Batch&& batch) {
     stored = journal_.commit_replayed(std::move(step));
   }
   std::erase(held_.half_merged, id);
+  end_watches();
   return stored;
 }
 

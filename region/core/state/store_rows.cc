@@ -111,6 +111,7 @@ void StoreRows::write(crdt::PlainRow&& row, storage::Batch& batch) {
 void StoreRows::drain(storage::Batch& batch) {
   deadlines_.drain(batch);
   fences_.drain(batch);
+  if (kept_.is_watching()) kept_.save(pending_, batch);
   BytesView previous;  // the prefix of the latest key that has a TTL
   uint64_t rows_of_key = 0;
   for (const auto& [row_key, change] : pending_) {

@@ -15,6 +15,7 @@
 #include "region/core/state/deadline_index.h"
 #include "region/core/state/dump_snapshots.h"
 #include "region/core/state/fence_index.h"
+#include "region/core/state/kept_rows.h"
 #include "region/core/state/old_baselines.h"
 #include "storage/interface/store.h"
 
@@ -62,6 +63,8 @@ class StoreRows final : public crdt::IndexedRows {
   uint64_t rows_erased() const { return rows_erased_; }
 
   DumpSnapshots& snapshots() { return snapshots_; }
+  KeptRows& kept() { return kept_; }
+  const KeptRows& kept() const { return kept_; }
 
   // Moves the buffered changes into `batch`.
   void drain(storage::Batch& batch);
@@ -77,6 +80,7 @@ class StoreRows final : public crdt::IndexedRows {
   uint64_t late_items_ = 0, rows_written_ = 0, rows_erased_ = 0;
   DumpSnapshots snapshots_{store_};
   std::set<PartitionId>& damaged_;
+  KeptRows kept_{store_};
 };
 
 }  // namespace atolldb::region

@@ -55,6 +55,8 @@ Lines find_returning_nodes(const Reports& nodes);
 
 // Names the regions that may have lost acknowledged writes, and the command that accepts the loss.
 Lines find_lost_writes(const Reports& nodes);
+// Names the nodes that keep moved data of a given-up region, and the command that writes the data back.
+Lines find_moved_data(const Reports& nodes);
 // Names the nodes that run but cannot recover, what they wait for, and the way out.
 Lines find_stalled_recoveries(const Reports& nodes);
 inline constexpr const char* kIfMachinesAreGone =

@@ -68,6 +68,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::failure, find_hung_disks(nodes));
   add(Severity::failure, find_stalled_recoveries(nodes));
   add(Severity::failure, find_lost_writes(nodes));
+  add(Severity::failure, find_moved_data(nodes));
   add(Severity::failure, find_refusing_nodes(nodes));
   add(Severity::failure, find_invalid_certificates(nodes),
       "Install a valid certificate and its key. The node reads the files without a restart.");

@@ -8,8 +8,10 @@ import json
 import os
 import random
 import signal
+import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Callable, Iterator
 
 from executing import execute
@@ -20,6 +22,19 @@ from resp_client import Client
 
 QUEUES, JOBS, ACCOUNTS = 12, 240, 40
 CLIENTS = 3  # Two clients of one node could share a commit, in which a queue both gains and loses jobs.
+MAKERS = {
+    "string": [["SET", "value"]],
+    "counter": [["INCRBY", 5], ["INCRBY", 7]],
+    "bitmap": [["SETBIT", 7, 1], ["SETBIT", 800_000, 1]],
+    "appended": [["SET", "a" * 5000], ["APPEND", "b" * 3000], ["SETRANGE", 2000, "c"]],
+    "set": [["SADD", *range(6000)]],
+    "hash": [["HSET", "f1", "a", "f2", "b"], ["HINCRBY", "n", 3], ["HEXPIRE", 1800, "FIELDS", 1, "f1"]],
+    "sorted": [["ZADD", 1, "a", 2, "b"], ["ZINCRBY", 5, "a"]],
+    "list": [["RPUSH", *range(2500)]],
+    "stream": [["XADD", "1-1", "f", "a"], ["XADD", "2-1", "f", "b"], ["XGROUP", "CREATE", "group", 0]],
+}
+READS = {"string": ["GET"], "set": ["SMEMBERS"], "hash": ["HVALS"], "zset": ["ZRANGE", 0, -1, "WITHSCORES"],
+         "list": ["LRANGE", 0, -1], "stream": ["XRANGE", "-", "+"]}
 
 
 def queue(number: int) -> str:
@@ -119,22 +134,153 @@ class LostRegion(ClusterTest):
         self.give_up_origin()
         wait_until("the survivors have all jobs", lambda: len(self.jobs_at(survivor)) == JOBS)
 
-    def test_the_operator_hears_of_an_unfinished_repair_of_moves(self) -> None:
-        self.cluster = self.enterContext(Cluster("eu,us", nodes=1, partitions=32, wan_delay="200ms",
+
+class UnfinishedRepair(ClusterTest):
+    """An outage overflows the backlog, so the other region needs syncs. The origin is destroyed as soon as some
+    removals have arrived."""
+
+    def begin(self) -> None:
+        self.cluster = self.enterContext(Cluster("eu,us", nodes=1, partitions=64, wan_delay="200ms",
                                                  outbox_bytes_max=1 << 20, memtable_bytes=4 << 20))
-        origin, survivor = (self.enterContext(Client(self.cluster.port(node))) for node in ("eu-1", "us-1"))
-        fill_queues(origin)
-        wait_until("both regions have all jobs", lambda: len(self.jobs_at(survivor)) == JOBS)
+        self.origin, self.survivor = (self.connect(node) for node in ("eu-1", "us-1"))
+        self.cluster.program = os.path.abspath(self.cluster.program)
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def connect(self, node: str) -> Client:
+        return self.enterContext(Client(self.cluster.port(node)))
+
+    def cut_when_replicated(self) -> None:
+        wait_until("both regions have all data", lambda: self.cluster.metrics("eu-1")["atoll_outbox_entries"] == 0)
         self.cluster.cut("eu", "us")
-        for _ in range(50):
-            move(origin)
+
+    def overflow_backlog(self) -> None:
         for number in range(600):
-            insist(origin, "SET", f"noise:{number}", os.urandom(100_000))
+            insist(self.origin, "SET", f"noise:{number}", os.urandom(100_000))
+
+    def destroy_origin_when(self, has_lost_data: Callable[[], bool]) -> None:
+        self.overflow_backlog()
         pid = self.cluster.processes()["eu-1"]["pid"]
         self.cluster.heal()
-        wait_until("the repair has begun", lambda: insist(survivor, "DBSIZE") > QUEUES)
+        wait_until("the repair has removed moved data", has_lost_data)
         os.kill(pid, signal.SIGKILL)
+
+    def give_up_origin(self, *options: str) -> str:
+        words = ("region", "remove", "eu", "--dead", "--yes", "-t", self.cluster.topology, *options)
+        results = []
+
+        def succeeds() -> bool:
+            with contextlib.chdir(self.folder):
+                results.append(self.cluster.run(*words, check=False))
+            return bool(results[-1].returncode == 0)
+
+        wait_until("the dead region is given up", succeeds)
+        return "".join(result.stdout + result.stderr for result in results)
+
+    def content_of(self, name: str) -> object:
+        kind = insist(self.survivor, "TYPE", name)
+        if kind not in READS:
+            return None
+        command, *arguments = READS[kind]
+        value = insist(self.survivor, command, name, *arguments)
+        return (sorted(value) if command in ("SMEMBERS", "HVALS") else value,
+                insist(self.survivor, "PEXPIRETIME", name),
+                insist(self.survivor, "HPEXPIRETIME", name, "FIELDS", 1, "f1") if command == "HVALS" else None,
+                insist(self.survivor, "XPENDING", name, "group") if command == "XRANGE" else None)
+
+    def test_renamed_keys_of_every_type_outlast_the_repair(self) -> None:
+        self.begin()
+        names = []
+        for copy in range(8):
+            for kind, commands in MAKERS.items():
+                names.append(f"{kind}:{copy}" + ("-long" * 200 if copy == 7 else ""))
+                for command, *arguments in commands:
+                    words = [command, arguments[0], names[-1], *arguments[1:]] if command == "XGROUP" else None
+                    insist(self.origin, *(words or [command, names[-1], *arguments]))
+                if kind == "stream":
+                    insist(self.origin, "XREADGROUP", "GROUP", "group", "worker", "COUNT", 1, "STREAMS", names[-1], ">")
+                if copy % 2 == 1:
+                    insist(self.origin, "EXPIRE", names[-1], 3600)
+            insist(self.origin, "SET", f"deleted:{copy}", "value")
+        self.cut_when_replicated()
+        before = {name: self.content_of(name) for name in names}
+        for name in names:
+            insist(self.origin, "RENAME", name, f"new:{name}")
+        deleted = [f"deleted:{copy}" for copy in range(8)]
+        insist(self.origin, "DEL", *deleted)
+
+        def missing() -> list[str]:
+            return [name for name in names if insist(self.survivor, "EXISTS", name, f"new:{name}") == 0]
+
+        def removed_names() -> list[str]:
+            return [name for name in names if insist(self.survivor, "EXISTS", name) == 0]
+
+        self.destroy_origin_when(lambda: {name.split(":")[0] for name in removed_names()} == set(MAKERS))
+        self.cluster.kill("us-1")
+        self.cluster.start("us-1")
+        self.survivor = self.connect("us-1")
+        removed = removed_names()
+        self.assertNotEqual(missing(), [])
+        deletes_left = insist(self.survivor, "EXISTS", *deleted)
         self.assertIn("has not finished a repair", self.give_up_origin())
+        self.assertEqual(missing(), [])
+        for name in removed:
+            with self.subTest(name[:20]):
+                self.assertTrue(self.content_of(name) == before[name])
+        self.assertLessEqual(insist(self.survivor, "EXISTS", *deleted), deletes_left)
+        self.assertNotIn("set aside", self.cluster.run("status", "-t", self.cluster.topology, check=False).stdout)
+
+    def test_moved_jobs_return_to_queues_that_are_in_use(self) -> None:
+        self.begin()
+        fill_queues(self.origin)
+        self.cut_when_replicated()
+        for job in range(JOBS):
+            insist(self.origin, "LMOVE", queue(job % QUEUES), f"worker:{job}", "LEFT", "RIGHT")
+
+        def jobs() -> set[bytes]:
+            lists = [queue(number) for number in range(QUEUES)] + [f"worker:{job}" for job in range(JOBS)]
+            return {job for name in lists for job in insist(self.survivor, "LRANGE", name, 0, -1)}
+
+        self.destroy_origin_when(lambda: len(jobs()) < JOBS)
+        for number in range(QUEUES):
+            insist(self.survivor, "RPUSH", queue(number), "consumed", "later")
+            insist(self.survivor, "LREM", queue(number), 1, "consumed")
+        self.give_up_origin()
+        self.assertEqual(jobs(), {f"job-{job}".encode() for job in range(JOBS)} | {b"later"})
+
+    def test_overwritten_sources_are_saved(self) -> None:
+        self.begin()
+        names = [f"report:{number}" for number in range(40)]
+        for name in names:
+            insist(self.origin, "SET", name, f"old {name}")
+        self.cut_when_replicated()
+        for name in names:
+            insist(self.origin, "RENAME", name, f"archive:{name}")
+            insist(self.origin, "SET", name, "new")
+        self.destroy_origin_when(lambda: b"new" in insist(self.survivor, "MGET", *names))
+        overwritten = [name for name in names if insist(self.survivor, "GET", name) == b"new"]
+        self.give_up_origin()
+        saved = self.cluster.run("export", "--from", *map(str, self.folder.iterdir())).stdout
+        for name in overwritten:
+            self.assertEqual(insist(self.survivor, "GET", name), b"new")
+            self.assertIn(f'"old {name}"', saved)
+
+    def test_a_complete_repair_leaves_no_copies(self) -> None:
+        self.begin()
+        fill_queues(self.origin)
+        self.cut_when_replicated()
+        for _ in range(50):
+            move(self.origin)
+        self.overflow_backlog()
+
+        def kept() -> bool:
+            status = json.loads(self.cluster.run("status", "--json", "-t", self.cluster.topology, check=False).stdout)
+            return '"kept"' in json.dumps(status)
+
+        self.cluster.heal()
+        wait_until("the survivor keeps moved data", kept)
+        wait_until("the survivor has dropped the copies", lambda: not kept())
+        self.cluster.kill("eu-1")
+        self.assertNotIn("moved data", self.give_up_origin())
 
 
 class Backlog(ClusterTest):

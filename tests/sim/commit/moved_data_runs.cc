@@ -3,6 +3,7 @@
 #include <array>
 #include <set>
 
+#include "region/request/request_backup.h"
 #include "tests/region/frames.h"
 #include "tests/sim/commit/stage.h"
 #include "topology/places.h"
@@ -77,6 +78,13 @@ class MoveStage : public TwoPhaseStage {
     world.network().loses = nullptr;
     run_ms(5'000);
   }
+  void restart_survivors() {
+    for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine) {
+      world.kill(machine, true);
+      world.start(machine);
+      run_ms(5'000);
+    }
+  }
   void take_steps(const std::function<bool()>& is_done) {
     region::RegionProgress progress;
     for (int round = 0; !is_done(); ++round) {
@@ -117,11 +125,17 @@ class MoveStage : public TwoPhaseStage {
     expect(count_jobs(job, machine) > 0, "the surviving region has lost " + job);
   }
 
-  bool warns_of_moved_data() {
-    region::RegionReports reports;
-    for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine)
-      reports[world.node(machine)] = world.report_on_regions(machine);
-    return region::may_lack_moved_data(reports, RegionId{0});
+  // Does what the command for giving up a region does. Returns the number of pieces that the nodes had.
+  size_t write_back_moved_data() {
+    size_t pieces = 0;
+    for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine) {
+      const region::Response page = call(machine, {.op = region::Op::moved_data});
+      for (const Bytes& piece : page.values)
+        call(machine, region::put_back_request({.piece = region::decode_piece(piece).value(), .time_ms = 1}));
+      pieces += page.values.size();
+      call(machine, {.op = region::Op::drop_moved_data});
+    }
+    return pieces;
   }
 
   static WorldOptions move_options(uint64_t seed, bool by_slots, uint32_t regions) {
@@ -269,9 +283,12 @@ void move_needs_repair(uint64_t seed) {
   if (!has_new_disk)
     options.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10, .log_bytes_max = 256U << 10};
   MoveStage s(options);
+  const Bytes deleted = s.lists[0] + "deleted";
+  s.set(0, deleted, "value");
   s.push(s.lists[0], MoveStage::kFirstJob);
   for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
   s.ask(0, s.move(s.lists[0], s.lists[1]));
+  s.ask(0, "DEL " + deleted);
   for (int write = 0; write < 300; ++write) s.set(0, s.lists[2] + "probe", Bytes(5'000, 'x'));
   if (has_new_disk) {
     s.world.kill(0, true);
@@ -283,9 +300,37 @@ void move_needs_repair(uint64_t seed) {
   for (uint32_t link = 0; link < (is_interrupted ? 3 : 9); ++link) s.world.join(link / 3, 3 + link % 3);
   if (is_interrupted) s.silence(1);
   s.run_ms(30'000);
+  if (seed % 8 >= 4) s.restart_survivors();
   s.destroy_origin();
-  expect(s.count_jobs(MoveStage::kFirstJob) > 0 || s.warns_of_moved_data(), "a moved job is lost silently");
-  expect(is_interrupted || !s.warns_of_moved_data(), "the warning outlasts the repair");
+  s.give_up_origin();
+  const size_t pieces = s.write_back_moved_data();
+  s.expect_job(MoveStage::kFirstJob);
+  expect(is_interrupted || pieces == 0, "copies outlast their repair");
+  expect(s.ask(MoveStage::kSurvivor, "EXISTS " + deleted) == "0",
+         "a deleted key comes back with the moved data");
+}
+
+// The job passes through the second list, whose coordinator needs a sync. The first list's stream then finds
+// its prerequisite, although the job is in the third list, which never arrives.
+void move_passes_repair(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  s.ask(0, s.move(s.lists[1], s.lists[2]));
+  s.world.kill(1, true);
+  s.world.wipe(1);
+  s.world.start(1);
+  s.run_ms(30'000);
+  s.silence(2);
+  for (uint32_t link = 0; link < 6; ++link) s.world.join(link / 3, 3 + link % 3);
+  s.run_ms(30'000);
+  if (seed % 2 == 1) s.restart_survivors();
+  s.destroy_origin();
+  s.give_up_origin();
+  expect(s.count_jobs(MoveStage::kFirstJob) == 0, "the repair has not removed the job");
+  s.write_back_moved_data();
+  s.expect_job(MoveStage::kFirstJob);
 }
 
 // The move begins when a sync has been offered for the source's backlog, and before the sync is pulled.

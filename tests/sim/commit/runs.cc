@@ -441,6 +441,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: swap, lost update", swap_loses_update},
       {"two phases: move in a backlog", move_lies_in_backlog},
       {"two phases: move in a repair", move_needs_repair},
+      {"two phases: move through a repair", move_passes_repair},
       {"two phases: move after an offer", move_follows_offer},
       {"two phases: moves in a circle", moves_wait_in_circle},
       {"two phases: uncommitted destination", destination_is_uncommitted},

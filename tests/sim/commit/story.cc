@@ -10,6 +10,7 @@
 
 #include "crdt/base/transaction_records.h"
 #include "region/core/replica/transaction_record.h"
+#include "region/request/request_backup.h"
 #include "region/request/request_receipt.h"
 #include "tests/sim/commit/cut_reader.h"
 #include "tests/sim/commit/redis_batch.h"
@@ -469,6 +470,26 @@ class CommitStory {
     return tokens;
   }
 
+  // Returns the members and items that the command for giving up a region would write back from this machine.
+  std::set<Bytes> tokens_kept_by(uint32_t machine) {
+    std::set<Bytes> tokens;
+    for (std::optional<Bytes> cursor = Bytes(); cursor;) {
+      const auto page = std::make_shared<std::optional<region::Response>>();
+      world_.request(machine, {.op = region::Op::moved_data, .value = *cursor},
+                     [page](const region::Response* response) {
+                       *page = response != nullptr ? *response : region::Response();
+                     });
+      await([&page] { return page->has_value(); }, "a node does not hand out its moved data");
+      expect((*page)->outcome == Outcome::done, "a node refuses its moved data: " + (*page)->message);
+      for (const Bytes& bytes : (*page)->values)
+        for (const crdt::Piece piece = region::decode_piece(bytes).value();
+             const crdt::PieceItem& item : piece.items)
+          tokens.insert(item.values.empty() ? item.name : item.values.front().value);
+      cursor = (*page)->value.empty() ? std::nullopt : std::optional((*page)->value);
+    }
+    return tokens;
+  }
+
   // If a second region is lost, it may take along what only that region had got of the first.
   void judge_survivors(uint32_t at) {
     std::set<Bytes> had;
@@ -480,11 +501,14 @@ class CommitStory {
     for (const Look& look : looks_)
       if (look.at == at && !faults_.absent(look.in) && look.sent.lists.outcome == Outcome::done)
         had.merge(tokens_in(look.sent, at));
-    if (had.empty() || lost > 1 || synced_from_.contains(at)) return;
+    // No replica fetches the copies of a repair, so lost disks can take all of them along.
+    if (had.empty() || lost > 1 || (synced_from_.contains(at) && faults_.memory_was_lost())) return;
     const Sent& last = look_at_tokens(at, survivor);
     await([this] { return awaited_ == 0; }, "the look at a lost region's tokens does not end");
     expect(last.lists.outcome == Outcome::done, "the tokens of a lost region cannot be read");
-    const std::set<Bytes> left = tokens_in(last, at);
+    std::set<Bytes> left = tokens_in(last, at);
+    for (uint32_t machine = 0; machine < world_.machines() && synced_from_.contains(at); ++machine)
+      if (world_.running(machine) && world_.belongs(machine)) left.merge(tokens_kept_by(machine));
     for (const Bytes& token : had)
       expect(left.contains(token), "the token " + token + " is lost with its region");
     world_.probes().hit(Probe::moved_data_survived);

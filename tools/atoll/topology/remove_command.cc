@@ -13,6 +13,7 @@
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/instance.h"
 #include "tools/atoll/connect/local_node.h"
+#include "tools/atoll/topology/moved_data.h"
 #include "tools/atoll/topology/removal.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/topology/topology_plan.h"
@@ -25,7 +26,7 @@ namespace {
 struct RemoveArguments {
   bool of_regions = false;
   std::vector<std::string> names;
-  bool dead = false, yes = false, dry_run = false;
+  bool dead = false, yes = false, dry_run = false, only_saves = false;
   uint64_t megabytes_per_second = 0;
 };
 
@@ -87,6 +88,15 @@ void print_removed(const Globals& globals, const RemoveArguments& arguments, con
             << instance.folder() << " still holds the cluster's secrets.\n";
 }
 
+Status end_removal(const Globals& globals, const RemoveArguments& arguments, const KnownCluster& known,
+                   const topology::Revision& now) {
+  const auto action = arguments.only_saves ? backup::MovedData::only_save : backup::MovedData::write_back;
+  const bool gives_up_regions = arguments.of_regions && arguments.dead && !arguments.dry_run;
+  Status recovered = gives_up_regions ? backup::recover_moved_data(known, now, action) : ok();
+  if (recovered) print_removed(globals, arguments, now);
+  return recovered;
+}
+
 Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
   const auto known = load_cluster(globals);
   if (!known) return known.error();
@@ -96,10 +106,7 @@ Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
   const auto removal =
       (arguments.of_regions ? Removal::of_regions : Removal::of_nodes)(*now, arguments.names);
   if (!removal) return removal.error();
-  if (removal->empty()) {
-    print_removed(globals, arguments, *now);
-    return ok();
-  }
+  if (removal->empty()) return end_removal(globals, arguments, *known, *now);
   const auto file = edited_file(*now, *removal);
   if (!file) return file.error();
   if (Status stays = check_own_key_stays(*known, *now, *removal); !stays) return stays;
@@ -122,8 +129,7 @@ Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
   std::signal(SIGINT, usual_handler);
   if (!after) return after.error();
   remember_topology(globals, *after);
-  print_removed(globals, arguments, *after);
-  return ok();
+  return end_removal(globals, arguments, *known, *after);
 }
 
 void add_removal(CLI::App& parent, Globals& globals, bool of_regions) {
@@ -143,7 +149,12 @@ void add_removal(CLI::App& parent, Globals& globals, bool of_regions) {
                        : "The nodes are stopped and stay stopped: do not wait for them");
   command.add_flag("--dry-run", arguments->dry_run, "Only show what would change");
   command.add_flag("--yes", arguments->yes, "Do not ask for confirmation");
-  if (!of_regions)
+  if (of_regions)
+    command
+        .add_flag("--only-save", arguments->only_saves,
+                  "Only save the moved data that an unfinished repair has removed, and do not write it back")
+        ->needs("--dead");
+  else
     command
         .add_option("--rate", arguments->megabytes_per_second,
                     "Megabytes per second that each node may send (default: the capacity that clients leave)")

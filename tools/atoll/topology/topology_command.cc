@@ -28,6 +28,7 @@
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/topology/database_reports.h"
+#include "tools/atoll/topology/moved_data.h"
 #include "tools/atoll/topology/out_command.h"
 #include "tools/atoll/topology/survival.h"
 #include "tools/atoll/topology/topology_apply.h"
@@ -250,6 +251,10 @@ int apply(const Globals& globals, ApplyOptions options, const TopologyEdit& edit
   progress.reset();
   if (!now) return report(name, now.error());
   remember_topology(globals, *now);
+  if (!options.dead.empty())
+    if (const Status recovered = backup::recover_moved_data(*known, *now, backup::MovedData::write_back);
+        !recovered)
+      return report(name, recovered.error());
   if (globals.json)
     std::cout << Json{{"file_number", now->number},
                       {"moving", now->moves() || now->changes_regions()},

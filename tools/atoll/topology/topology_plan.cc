@@ -105,11 +105,10 @@ void add_region_changes(const KnownCluster& known, const Revision& now, const Re
       plan.risks.push_back("region " + region.name +
                            " is given up: its writes of any age are lost unless a remaining disk holds them");
     } else if (state.given_up) {
-      const region::RegionReports reports = ask_reports(known, now);
-      const uint64_t safe_ms = region::shipped_until_ms(reports, state.region);
+      const uint64_t safe_ms = region::shipped_until_ms(ask_reports(known, now), state.region);
       plan.risks.push_back(describe_loss(region.name, safe_ms));
-      if (region::may_lack_moved_data(reports, state.region))
-        plan.risks.push_back(describe_unfinished_repair(region.name, safe_ms));
+      if (keeps_moved_data(statuses, region.name))
+        plan.risks.push_back(describe_unfinished_repair(region.name));
     } else {
       plan.change.done.push_back(
           "region " + region.name +

@@ -218,13 +218,17 @@ std::string describe_loss(const std::string& region, uint64_t safe_ms) {
          "committed";
 }
 
-std::string describe_unfinished_repair(const std::string& region, uint64_t safe_ms) {
-  const std::string moment = safe_ms == 0 ? "the beginning of its outage" : utc_text(safe_ms);
-  return "region " + region + " has not finished a repair of another region: if it renamed or moved older " +
-         "keys or items after " + moment + ", they may be missing in both places, and Atoll cannot list " +
-         "them. If its disks still exist, start its nodes instead; otherwise compare the data with a "
-         "backup " +
-         "of that time";
+bool keeps_moved_data(const Statuses& statuses, const std::string& region) {
+  return std::ranges::any_of(statuses, [&](const auto& one) {
+    return one.second.value("moved_data", nlohmann::ordered_json::object()).value(region, "none") != "none";
+  });
+}
+
+std::string describe_unfinished_repair(const std::string& region) {
+  return "region " + region +
+         " has not finished a repair of another region, which may have the removals of its moves without "
+         "their additions. This command saves the removed data in the current folder, and writes it back "
+         "where it was. Such data may then exist twice, and later deletes of it are undone";
 }
 
 }  // namespace atolldb::tools

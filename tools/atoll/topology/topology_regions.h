@@ -38,7 +38,8 @@ std::string describe_step(const topology::Revision& now, RegionId region);
 nlohmann::ordered_json given_up_json(const topology::Revision& now);
 // Says which writes of a region that is given up have survived. `safe_ms` is 0 if that is unknown.
 std::string describe_loss(const std::string& region, uint64_t safe_ms);
-// Warns that a region is given up during a repair, which may have split its moves (rule 117).
-std::string describe_unfinished_repair(const std::string& region, uint64_t safe_ms);
+// Returns whether a node keeps data that the region's unfinished repair has removed (rule 117).
+bool keeps_moved_data(const Statuses& statuses, const std::string& region);
+std::string describe_unfinished_repair(const std::string& region);
 
 }  // namespace atolldb::tools
