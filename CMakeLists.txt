@@ -10,7 +10,7 @@ endif()
 find_package(PkgConfig REQUIRED)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 find_package(Threads REQUIRED)
-pkg_check_modules(ATOLL_LIBRARIES REQUIRED IMPORTED_TARGET libzmq libxxhash tomlplusplus)
+pkg_check_modules(ATOLL_LIBRARIES REQUIRED IMPORTED_TARGET cppzmq libzmq libxxhash tomlplusplus)
 
 file(GLOB_RECURSE nested_sources CONFIGURE_DEPENDS crdt/*.cc topology/*.cc)
 file(GLOB sources CONFIGURE_DEPENDS region/request/*.cc client/*.cc)

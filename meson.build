@@ -63,11 +63,11 @@ if get_option('fuzz')
 endif
 
 # The build states the oldest version of each library that it has been tested with, or whose interface it needs.
-client_libraries = {'libzmq': '>=4.3', 'tomlplusplus': '>=3.3', 'libxxhash': '>=0.8'}
+client_libraries = {'cppzmq': '>=4.8', 'libzmq': '>=4.3', 'tomlplusplus': '>=3.3', 'libxxhash': '>=0.8'}
 server_libraries = {
   # LMDB 1.0, and its previews from 0.9.90 on, cannot read the files of 0.9.
   'lmdb': ['>=0.9.24', '<0.9.90'],
-  'CLI11': '>=2.1', 'boost': '>=1.74', 'cppzmq': '>=4.8', 'fmt': '>=9', 'libcrypto': '>=3', 'libedit': '>=3.1',
+  'CLI11': '>=2.1', 'boost': '>=1.74', 'fmt': '>=9', 'libcrypto': '>=3', 'libedit': '>=3.1',
   'liblzf': [], 'libsodium': '>=1.0.18', 'libssl': '>=3', 'liburing': '>=2.3', 'libzstd': '>=1.5',
   'libcurl': '>=7.88',
   'lua5.1-c++': '>=5.1.5', 'nlohmann_json': '>=3.11', 'prometheus-cpp-core': '>=1.0', 'spdlog': '>=1.10',
@@ -96,7 +96,7 @@ endif
 if missing.length() > 0
   error('found no usable version of these libraries; install them with their headers:\n  ' + '\n  '.join(missing))
 endif
-zmq_dep = libraries['libzmq']
+zmq_dep = declare_dependency(dependencies: [libraries['libzmq'], libraries['cppzmq']])
 tomlplusplus_dep = libraries['tomlplusplus']
 xxhash_dep = libraries['libxxhash']
 threads_dep = dependency('threads')
@@ -131,7 +131,6 @@ if client_only
   subdir_done()
 endif
 
-cppzmq_dep = libraries['cppzmq']
 lmdb_dep = libraries['lmdb']
 sodium_dep = libraries['libsodium']
 openssl_dep = libraries['libcrypto']

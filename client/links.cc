@@ -1,7 +1,6 @@
 #include "client/links.h"
 
 #include <poll.h>
-#include <zmq.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -9,7 +8,6 @@
 #include <utility>
 
 #include "crdt/base/ensure.h"
-#include "crdt/base/retry.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::client {
@@ -28,63 +26,23 @@ constexpr int kKeepaliveSeconds = 2;
 constexpr int kKeepaliveProbes = 3;
 constexpr int kUnacknowledgedMs = 6'000;
 
-void set(void* socket, int option, int value) {
-  ensure(zmq_setsockopt(socket, option, &value, sizeof value) == 0, "a socket option was refused");
-}
-
-void* open_dealer(void* context) {
-  void* socket = zmq_socket(context, ZMQ_DEALER);
-  if (socket == nullptr) return nullptr;
-  set(socket, ZMQ_LINGER, 0);
-  set(socket, ZMQ_IMMEDIATE, 1);
-  set(socket, ZMQ_SNDHWM, kSendFramesMax);
-  set(socket, ZMQ_CONNECT_TIMEOUT, kConnectMs);
-  set(socket, ZMQ_HANDSHAKE_IVL, kHandshakeMs);
-  set(socket, ZMQ_TCP_KEEPALIVE, 1);
-  set(socket, ZMQ_TCP_KEEPALIVE_IDLE, kKeepaliveSeconds);
-  set(socket, ZMQ_TCP_KEEPALIVE_INTVL, kKeepaliveSeconds);
-  set(socket, ZMQ_TCP_KEEPALIVE_CNT, kKeepaliveProbes);
-  set(socket, ZMQ_TCP_MAXRT, kUnacknowledgedMs);
-  const int64_t frame_bytes_max = region::kClientFrameBytesMax;
-  ensure(zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &frame_bytes_max, sizeof frame_bytes_max) == 0,
-         "a socket option was refused");
-  return socket;
-}
-
-// One part of a message; its bytes live as long as it does.
-class Part {
- public:
-  Part() { zmq_msg_init(&message_); }
-  ~Part() { zmq_msg_close(&message_); }
-  Part(const Part&) = delete;
-  Part& operator=(const Part&) = delete;
-  bool receive(void* socket) {
-    return retry([&] { return zmq_msg_recv(&message_, socket, ZMQ_DONTWAIT); }) >= 0;
-  }
-  bool more() const { return zmq_msg_more(&message_) != 0; }
-  BytesView bytes() { return {static_cast<const char*>(zmq_msg_data(&message_)), zmq_msg_size(&message_)}; }
-
- private:
-  zmq_msg_t message_;
-};
-
-// Of ZeroMQ's: which of ZMQ_POLLIN and ZMQ_POLLOUT hold.
-int events_of(void* socket) {
-  int events = 0;
-  size_t size = sizeof events;
-  return retry([&] { return zmq_getsockopt(socket, ZMQ_EVENTS, &events, &size); }) == 0 ? events : 0;
-}
-
-int descriptor_of(void* socket) {
-  int fd = -1;
-  size_t size = sizeof fd;
-  ensure(zmq_getsockopt(socket, ZMQ_FD, &fd, &size) == 0, "a ZeroMQ socket has a file descriptor");
-  return fd;
+void set_dealer_options(zmq::socket_t& socket) {
+  socket.set(zmq::sockopt::linger, 0);
+  socket.set(zmq::sockopt::immediate, true);
+  socket.set(zmq::sockopt::sndhwm, kSendFramesMax);
+  socket.set(zmq::sockopt::connect_timeout, kConnectMs);
+  socket.set(zmq::sockopt::handshake_ivl, kHandshakeMs);
+  socket.set(zmq::sockopt::tcp_keepalive, 1);
+  socket.set(zmq::sockopt::tcp_keepalive_idle, kKeepaliveSeconds);
+  socket.set(zmq::sockopt::tcp_keepalive_intvl, kKeepaliveSeconds);
+  socket.set(zmq::sockopt::tcp_keepalive_cnt, kKeepaliveProbes);
+  socket.set(zmq::sockopt::tcp_maxrt, kUnacknowledgedMs);
+  socket.set(zmq::sockopt::maxmsgsize, int64_t{region::kClientFrameBytesMax});
 }
 
 }  // namespace
 
-Links::Links(void* zmq_context, size_t count, ClientKey key)
+Links::Links(zmq::context_t& zmq_context, size_t count, ClientKey key)
     : context_(zmq_context), key_(std::move(key)), links_(count) {}
 
 Links::~Links() {
@@ -154,43 +112,42 @@ void Links::connect(LinkId id, const sockaddr_storage& address) {
   opened_.push_back(id.index);
 }
 
-Status Links::sign_in(const Link& link) const {
+Status Links::sign_in(Link& link) const {
   if (key_.public_key.empty()) return ok();
-  const std::pair<int, const std::string*> options[] = {{ZMQ_CURVE_SERVERKEY, &link.node_key},
-                                                        {ZMQ_CURVE_PUBLICKEY, &key_.public_key},
-                                                        {ZMQ_CURVE_SECRETKEY, &key_.secret_key}};
-  for (const auto& [option, text] : options)
-    if (zmq_setsockopt(link.dealer, option, text->data(), text->size()) != 0)
-      return {Errc::invalid, "the topology has no public key of the node"};
-  return ok();
+  const int error = topology::zmq_error_of([&] {
+    link.dealer.set(zmq::sockopt::curve_serverkey, link.node_key);
+    link.dealer.set(zmq::sockopt::curve_publickey, key_.public_key);
+    link.dealer.set(zmq::sockopt::curve_secretkey, key_.secret_key);
+  });
+  return error == 0 ? ok() : Status(Errc::invalid, "the topology has no public key of the node");
 }
 
 // Returns why it did not work, or nothing.
 std::string Links::try_to_connect(Link& link, const std::string& endpoint) {
-  link.dealer = open_dealer(context_);
-  link.monitor = zmq_socket(context_, ZMQ_PAIR);
-  if (link.dealer == nullptr || link.monitor == nullptr) return zmq_strerror(errno);
-  set(link.monitor, ZMQ_LINGER, 0);
+  int error = topology::zmq_error_of([&] {
+    link.dealer = zmq::socket_t(context_, zmq::socket_type::dealer);
+    set_dealer_options(link.dealer);
+    link.dealer.set(zmq::sockopt::ipv6, endpoint.starts_with("tcp://["));
+    link.dealer_fd = link.dealer.get(zmq::sockopt::fd);
+    link.monitor = zmq::socket_t(context_, zmq::socket_type::pair);
+    link.monitor.set(zmq::sockopt::linger, 0);
+    link.monitor_fd = link.monitor.get(zmq::sockopt::fd);
+  });
+  if (error != 0) return zmq_strerror(error);
   if (const Status signs_in = sign_in(link); !signs_in) return signs_in.error().message;
-  if (endpoint.starts_with("tcp://[")) set(link.dealer, ZMQ_IPV6, 1);
   const std::string name = "inproc://atoll-client-" + std::to_string(reinterpret_cast<uintptr_t>(this)) +
                            "-" + std::to_string(link.opening);
-  if (zmq_socket_monitor(link.dealer, name.c_str(), kMonitoredEvents | ZMQ_EVENT_CONNECTED) != 0 ||
-      retry([&] { return zmq_connect(link.monitor, name.c_str()); }) != 0 ||
-      retry([&] { return zmq_connect(link.dealer, endpoint.c_str()); }) != 0)
+  // cppzmq's monitor does not show its descriptor, which poll() needs.
+  if (zmq_socket_monitor(link.dealer.handle(), name.c_str(), kMonitoredEvents | ZMQ_EVENT_CONNECTED) != 0)
     return zmq_strerror(errno);
-  link.dealer_fd = descriptor_of(link.dealer);
-  link.monitor_fd = descriptor_of(link.monitor);
-  return {};
+  error = topology::zmq_error_of([&] { link.monitor.connect(name); });
+  if (error == 0) error = topology::zmq_error_of([&] { link.dealer.connect(endpoint); });
+  return error == 0 ? "" : zmq_strerror(error);
 }
 
 void Links::close(LinkId id) {
   Link& link = links_[id.index];
-  if (link.dealer != nullptr) {
-    zmq_socket_monitor(link.dealer, nullptr, 0);
-    zmq_close(link.dealer);
-  }
-  if (link.monitor != nullptr) zmq_close(link.monitor);
+  if (link.dealer.handle() != nullptr) zmq_socket_monitor(link.dealer.handle(), nullptr, 0);
   Link closed;
   closed.connected = link.connected || link.tcp_fd >= 0;
   closed.lookup = std::move(link.lookup);
@@ -200,7 +157,7 @@ void Links::close(LinkId id) {
 
 void Links::lose(LinkId id, const Error& why, Handler& handler) {
   read_frames(id, handler);  // answers that came before the end count
-  if (links_[id.index].dealer == nullptr) return;
+  if (links_[id.index].dealer.handle() == nullptr) return;
   Error error = why;
   if (!lookup_fault(id).empty())
     error.message += " (the last working address was used: " + lookup_fault(id) + ")";
@@ -228,9 +185,8 @@ std::vector<LinkId> Links::take_progress() {
 
 void Links::send(LinkId id, Bytes&& frame) {
   Link& link = links_[id.index];
-  ensure(link.dealer != nullptr && link.stuck.empty(), "a frame for a link that cannot take it");
-  if (retry([&] { return zmq_send(link.dealer, frame.data(), frame.size(), ZMQ_DONTWAIT); }) < 0)
-    link.stuck = std::move(frame);
+  ensure(link.dealer.handle() != nullptr && link.stuck.empty(), "a frame for a link that cannot take it");
+  if (!topology::try_send(link.dealer, zmq::buffer(frame))) link.stuck = std::move(frame);
   link.news = true;
 }
 
@@ -276,8 +232,8 @@ bool Links::look(LinkId id, Handler& handler) {
   links_[id.index].news = false;
   const bool read = read_frames(id, handler);
   Link& link = links_[id.index];
-  if (link.dealer == nullptr || link.stuck.empty()) return read || link.news;
-  const int events = events_of(link.dealer);
+  if (link.dealer.handle() == nullptr || link.stuck.empty()) return read || link.news;
+  const int events = topology::poll_events(link.dealer);
   link.news |= (events & ZMQ_POLLIN) != 0;
   if ((events & ZMQ_POLLOUT) == 0) return read || link.news;
   send(id, std::exchange(link.stuck, {}));
@@ -288,27 +244,27 @@ bool Links::look(LinkId id, Handler& handler) {
 // True: there were some.
 bool Links::read_frames(LinkId id, Handler& handler) {
   for (int i = 0; i < kFramesAtOnce; ++i) {
-    void* dealer = links_[id.index].dealer;
-    Part part;
-    if (dealer == nullptr || !part.receive(dealer)) return i > 0;  // the handler may have closed it
+    zmq::socket_t& dealer = links_[id.index].dealer;  // The handler may have closed this socket.
+    zmq::message_t part;
+    if (dealer.handle() == nullptr || !topology::try_receive(dealer, part)) return i > 0;
     links_[id.index].framed = true;
-    handler.on_frame(id, part.bytes());  // several parts are several frames that do not decode
+    handler.on_frame(id, part.to_string_view());  // several parts are several frames that do not decode
   }
-  links_[id.index].news = links_[id.index].dealer != nullptr;  // there may be more
+  links_[id.index].news = links_[id.index].dealer.handle() != nullptr;  // there may be more
   return true;
 }
 
 // An event is two parts: its number in 16 bits and a value in 32, and the endpoint.
 void Links::read_monitor(LinkId id, Handler& handler) {
-  while (links_[id.index].monitor != nullptr) {
-    Part event, endpoint;
-    if (!event.receive(links_[id.index].monitor)) return;
-    if (event.more()) endpoint.receive(links_[id.index].monitor);
+  while (links_[id.index].monitor.handle() != nullptr) {
+    zmq::message_t event, endpoint;
+    if (!topology::try_receive(links_[id.index].monitor, event)) return;
+    if (event.more()) topology::try_receive(links_[id.index].monitor, endpoint);
     uint16_t number = 0;
-    if (event.bytes().size() < sizeof number + sizeof(int)) continue;
-    std::memcpy(&number, event.bytes().data(), sizeof number);
+    if (event.size() < sizeof number + sizeof(int)) continue;
+    std::memcpy(&number, event.data<char>(), sizeof number);
     if (number == ZMQ_EVENT_CONNECTED) {
-      std::memcpy(&links_[id.index].tcp_fd, event.bytes().data() + sizeof number, sizeof(int));
+      std::memcpy(&links_[id.index].tcp_fd, event.data<char>() + sizeof number, sizeof(int));
     } else if (number == ZMQ_EVENT_HANDSHAKE_SUCCEEDED) {
       resolver_.note_working(links_[id.index].lookup.tag);
       handler.on_up(id);

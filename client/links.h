@@ -22,6 +22,7 @@
 #include "topology/resolver.h"
 #include "topology/tcp_progress.h"
 #include "topology/topology.h"
+#include "topology/zmq_calls.h"
 
 namespace atolldb::client {
 
@@ -37,7 +38,7 @@ class Links {
     virtual void on_writable(LinkId link) = 0;  // what was stuck has left
   };
 
-  Links(void* zmq_context, size_t count, ClientKey key = {});
+  Links(zmq::context_t& zmq_context, size_t count, ClientKey key = {});
   ~Links();
 
   // More nodes are known.
@@ -78,8 +79,7 @@ class Links {
     bool awaits_address = false;
     bool is_unproven = false;
     std::string lookup_fault;
-    void* dealer = nullptr;
-    void* monitor = nullptr;
+    zmq::socket_t dealer, monitor;
     int dealer_fd = -1, monitor_fd = -1;
     bool news = true;                // the dealer may have some that its descriptor does not tell of
     int tcp_fd = -1;                 // owned by ZeroMQ, and only asked for its counters
@@ -98,10 +98,10 @@ class Links {
   bool read_frames(LinkId id, Handler& handler);
   void read_monitor(LinkId id, Handler& handler);
   void lose(LinkId id, const Error& why, Handler& handler);
-  Status sign_in(const Link& link) const;
+  Status sign_in(Link& link) const;
   Error meaning(int event) const;
 
-  void* context_;
+  zmq::context_t& context_;
   const ClientKey key_;
   topology::WorkingAddresses working_;
   topology::Resolver resolver_{topology::find_address, &working_};

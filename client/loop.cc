@@ -4,7 +4,6 @@
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
-#include <zmq.h>
 
 #include <algorithm>
 #include <array>
@@ -65,20 +64,16 @@ bool comes_from(BytesView frame, const topology::Topology& cluster, const topolo
 
 }  // namespace
 
-// Retries after a signal, which would otherwise leak the context's threads and descriptors.
-void Loop::ContextEnd::operator()(void* context) const {
-  while (zmq_ctx_term(context) != 0 && errno == EINTR) continue;
-}
-
 Result<std::unique_ptr<Loop>> Loop::start(const CoreConfig& config, topology::Topology topology,
                                           ClientKey key, OnMove on_move) {
   count_forks();
-  std::unique_ptr<void, ContextEnd> context(zmq_ctx_new());
-  if (context == nullptr) return {Errc::io, std::string("client: no ZeroMQ context: ") + zmq_strerror(errno)};
+  std::optional<zmq::context_t> context;
+  const int failure = topology::zmq_error_of([&] { context.emplace(); });
+  if (!context) return {Errc::io, std::string("client: no ZeroMQ context: ") + zmq_strerror(failure)};
   const int wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   if (wake_fd < 0) return {Errc::io, std::string("client: no eventfd: ") + std::strerror(errno)};
-  std::unique_ptr<Loop> loop(
-      new Loop(config, std::move(topology), std::move(key), std::move(on_move), context.release(), wake_fd));
+  std::unique_ptr<Loop> loop(new Loop(config, std::move(topology), std::move(key), std::move(on_move),
+                                      *std::move(context), wake_fd));
   try {
     loop->thread_ = std::thread([raw = loop.get()] { raw->run(); });
   } catch (const std::system_error& error) {
@@ -88,17 +83,17 @@ Result<std::unique_ptr<Loop>> Loop::start(const CoreConfig& config, topology::To
 }
 
 Loop::Loop(const CoreConfig& config, topology::Topology topology, ClientKey key, OnMove on_move,
-           void* context, int wake_fd)
+           zmq::context_t&& context, int wake_fd)
     : topology_(std::move(topology)),
       in_flight_max_(config.in_flight_max),
       any_region_(config.any_region),
       on_move_(std::move(on_move)),
-      context_(context),
+      context_(std::move(context)),
       wake_fd_(wake_fd),
       forks_(forks.load()),
       present_(std::make_unique<topology::Topology>(topology_)),
       core_(config, *present_),
-      links_(context, core_.links(), std::move(key)) {}
+      links_(context_, core_.links(), std::move(key)) {}
 
 Loop::~Loop() {
   stopping_ = true;

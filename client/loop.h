@@ -42,12 +42,9 @@ class Loop final : private Links::Handler {
     Target target;
     Callback callback;
   };
-  struct ContextEnd {
-    void operator()(void* context) const;
-  };
 
-  Loop(const CoreConfig& config, topology::Topology topology, ClientKey key, OnMove on_move, void* context,
-       int wake_fd);
+  Loop(const CoreConfig& config, topology::Topology topology, ClientKey key, OnMove on_move,
+       zmq::context_t&& context, int wake_fd);
   void run();
   void take_inbox();
   void settle();  // until nothing is left to call back, open or send
@@ -70,7 +67,7 @@ class Loop final : private Links::Handler {
   const uint32_t in_flight_max_;
   const bool any_region_;
   const OnMove on_move_;
-  std::unique_ptr<void, ContextEnd> context_;
+  zmq::context_t context_;
   const int wake_fd_;
 
   // Any thread.

@@ -10,6 +10,7 @@
 #include "region/io/daemon_state.h"
 #include "region/io/event_loop.h"
 #include "region/io/log/log_line.h"
+#include "region/io/log/log_output.h"
 #include "region/io/log/stderr_log.h"
 #include "region/io/net/own_address.h"
 #include "region/io/os/build_info.h"

@@ -152,7 +152,7 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   auto transport = wan::Transport::open(
       {daemon.self->number, daemon.secret_key, listen_addresses(listen.peer, daemon.self->peer),
        daemon.settings.compresses, &working},
-      daemon.topology, daemon.context.get(), log);
+      daemon.topology, *daemon.context, log);
   if (!transport) {
     const bool address = transport.error().code == Errc::io;
     return {{address ? ExitCode::address : ExitCode::usage, transport.error().message}};

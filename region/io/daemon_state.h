@@ -2,8 +2,6 @@
 // The parts of a running daemon, and the steps that create them. daemon.cc owns the parts, and orders the
 // steps.
 
-#include <zmq.h>
-
 #include <cerrno>
 #include <memory>
 #include <optional>
@@ -37,13 +35,6 @@
 
 namespace atolldb::region {
 
-struct ContextEnd {
-  void operator()(void* context) const {
-    while (zmq_ctx_term(context) != 0 && zmq_errno() == EINTR) continue;
-  }
-};
-using Context = std::unique_ptr<void, ContextEnd>;
-
 // The members are declared in the order of their creation, and are destroyed in reverse.
 struct Daemon {
   size_t descriptors = 0;  // the limit of open file descriptors
@@ -64,7 +55,7 @@ struct Daemon {
   std::unique_ptr<DiskRoom> disk_room;
   std::unique_ptr<StoredTrail> stored_trail;
   audit::Trail* trail = nullptr;  // of `stored_trail`
-  Context context;
+  std::optional<zmq::context_t> context;
   std::unique_ptr<FileInquiry> inquiry;
   std::unique_ptr<StoredAddresses> addresses;
   std::unique_ptr<wan::Transport> transport;

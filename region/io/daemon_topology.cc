@@ -116,13 +116,11 @@ void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
 }
 
 void begin_inquiry(const DaemonOptions& options, Daemon& daemon) {
-  daemon.context.reset(zmq_ctx_new());
-  ensure(daemon.context != nullptr, "a ZeroMQ context can be made");
   // Each peer needs up to two DEALERs and both ends of their monitors. The rest is headroom.
   const int sockets = std::max<int>(1024, static_cast<int>(7 * daemon.topology.nodes.size() + 64));
-  zmq_ctx_set(daemon.context.get(), ZMQ_MAX_SOCKETS, sockets);
+  daemon.context.emplace(1, sockets);
   const bool awaits_file = options.joins && daemon.kept.revision.number == 0;
-  daemon.inquiry = std::make_unique<FileInquiry>(daemon.context.get(), daemon.topology, daemon.self->number,
+  daemon.inquiry = std::make_unique<FileInquiry>(*daemon.context, daemon.topology, daemon.self->number,
                                                  daemon.secret_key, awaits_file);
   daemon.inquiry->adopt(daemon.kept.revision);
   daemon.inquiry->ask_some(system_now().monotonic);

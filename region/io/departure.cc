@@ -1,13 +1,9 @@
 #include "region/io/departure.h"
 
 #include <poll.h>
-#include <zmq.h>
 
 #include <algorithm>
-#include <memory>
 
-#include "crdt/base/ensure.h"
-#include "crdt/base/retry.h"
 #include "region/io/os/clock.h"
 #include "region/node/engine.h"
 #include "region/request/request_codec.h"
@@ -15,7 +11,6 @@
 #include "topology/region_steps.h"
 #include "wan/io/curve_keys.h"
 #include "wan/io/socket_options.h"
-#include "wan/io/zmq_message.h"
 
 namespace atolldb::region {
 namespace {
@@ -116,24 +111,23 @@ void FileInquiry::begin(Instant now, const topology::Node& node, Reason reason, 
 }
 
 void FileInquiry::connect(Question& question, const sockaddr_storage& address) {
-  auto socket = wan::ZmqSocket::open(context_, ZMQ_DEALER);
+  auto socket = topology::open_socket(context_, zmq::socket_type::dealer);
   if (!socket) return;
   wan::set_tcp_options(*socket, kClientFrameBytesMax);
   if (question.keyed) {
     const auto own = wan::public_key_of(secret_key_);
     if (!own || !wan::is_key(question.node.public_key)) return;
-    socket->set(ZMQ_CURVE_SERVERKEY, question.node.public_key);
-    socket->set(ZMQ_CURVE_PUBLICKEY, *own);
-    socket->set(ZMQ_CURVE_SECRETKEY, secret_key_);
+    socket->set(zmq::sockopt::curve_serverkey, question.node.public_key);
+    socket->set(zmq::sockopt::curve_publickey, *own);
+    socket->set(zmq::sockopt::curve_secretkey, secret_key_);
   }
   const std::string endpoint = topology::endpoint_of(address);
-  if (endpoint.starts_with("tcp://[")) socket->set(ZMQ_IPV6, 1);
-  if (retry([&] { return zmq_connect(socket->handle(), endpoint.c_str()); }) != 0) return;
+  if (endpoint.starts_with("tcp://[")) socket->set(zmq::sockopt::ipv6, true);
+  if (topology::zmq_error_of([&] { socket->connect(endpoint); }) != 0) return;
   const Request request{.correlation = 1, .op = Op::file};
   const Bytes frame =
       encode_client_requests(std::vector<const Request*>{&request}, topology_.placement.by_slots);
-  if (retry([&] { return zmq_send(socket->handle(), frame.data(), frame.size(), ZMQ_DONTWAIT); }) >= 0)
-    question.socket = std::move(*socket);
+  if (topology::try_send(*socket, zmq::buffer(frame))) question.socket = std::move(*socket);
 }
 
 void FileInquiry::take_addresses() {
@@ -180,8 +174,8 @@ std::optional<topology::Revision> FileInquiry::take(Instant now) {
   take_addresses();
   std::vector<std::pair<topology::Node, Reason>> want_key;
   std::erase_if(questions_, [&](Question& question) {
-    wan::Message answer;
-    const bool is_answered = question.socket && answer.receive(question.socket->handle());
+    zmq::message_t answer;
+    const bool is_answered = question.socket && topology::try_receive(*question.socket, answer);
     if (!is_answered && now < question.until) return false;
     if (question.keyed && question.reason == Reason::given_up) {
       uint32_t& failures = key_failures_[question.node.number];
@@ -189,7 +183,7 @@ std::optional<topology::Revision> FileInquiry::take(Instant now) {
       if (!is_answered) forget_failures_at_ = now + kKeyFailuresCountFor;
     }
     if (!is_answered) return true;
-    auto revision = file_in(answer.bytes());
+    auto revision = file_in(answer.to_string_view());
     if (!revision && revision.error().code == Errc::forbidden && !question.keyed) {
       want_key.emplace_back(question.node, question.reason);
       if (question.reason == Reason::start) guarded_.push_back(question.node.number);
@@ -231,9 +225,8 @@ Instant FileInquiry::next_deadline(Instant now) const {
 
 std::optional<topology::Revision> ask_for_latest(const topology::Topology& file, NodeNumber self,
                                                  const std::string& secret_key, Duration most) {
-  const std::unique_ptr<void, int (*)(void*)> context(zmq_ctx_new(), zmq_ctx_term);
-  ensure(context != nullptr, "a ZeroMQ context can be made");
-  FileInquiry inquiry(context.get(), file, self, secret_key);
+  zmq::context_t context;
+  FileInquiry inquiry(context, file, self, secret_key);
   inquiry.ask_some(system_now().monotonic);
   inquiry.wait(most);
   return inquiry.latest();

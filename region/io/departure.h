@@ -19,7 +19,7 @@
 #include "crdt/base/time.h"
 #include "topology/resolver.h"
 #include "topology/revision.h"
-#include "wan/io/zmq_socket.h"
+#include "topology/zmq_calls.h"
 
 namespace atolldb::region {
 
@@ -36,7 +36,7 @@ class FileInquiry {
   // `zmq_context` and `topology` outlive it; the topology may change. `secret_key`: the node's (Z85); empty:
   // it is not known. `awaits_file`: the node may have left before, and waits until a file has it again: it
   // asks nobody.
-  FileInquiry(void* zmq_context, const topology::Topology& topology, NodeNumber self,
+  FileInquiry(zmq::context_t& zmq_context, const topology::Topology& topology, NodeNumber self,
               const std::string& secret_key, bool awaits_file = false)
       : context_(zmq_context),
         topology_(topology),
@@ -74,7 +74,7 @@ class FileInquiry {
     Reason reason = Reason::start;
     bool keyed = false;  // at the port for clients with keys
     Instant until;
-    std::optional<wan::ZmqSocket> socket;  // once the node's address is known
+    std::optional<zmq::socket_t> socket;  // once the node's address is known
   };
 
   void begin(Instant now, const topology::Node& node, Reason reason, bool keyed = false);
@@ -87,7 +87,7 @@ class FileInquiry {
   void connect(Question& question, const sockaddr_storage& address);
   void take_addresses();
 
-  void* const context_;
+  zmq::context_t& context_;
   const topology::Topology& topology_;
   const NodeNumber self_;
   const std::string secret_key_;

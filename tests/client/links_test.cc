@@ -64,14 +64,10 @@ struct Router {
 };
 
 struct LinkSide {
-  struct Context {
-    ~Context() { zmq_ctx_term(handle); }
-    void* const handle = zmq_ctx_new();
-  };
   ~LinkSide() { close(wake); }
   const int wake = eventfd(0, EFD_NONBLOCK);
-  const Context context;
-  Links links{context.handle, 1};
+  zmq::context_t context;
+  Links links{context, 1};
 };
 
 }  // namespace
@@ -103,7 +99,7 @@ TEST_CASE("links: a node reads late, what was stuck leaves in order", "[client]"
 TEST_CASE("links: no sockets are left, the link is down and says why", "[client]") {
   LinkSide side;
   Heard heard;
-  REQUIRE(zmq_ctx_set(side.context.handle, ZMQ_MAX_SOCKETS, 1) == 0);
+  side.context.set(zmq::ctxopt::max_sockets, 1);
   side.links.open(kLink, {"127.0.0.1", 1});
   side.links.poll(side.wake, Duration{}, heard);
   CHECK(heard.down == zmq_strerror(EMFILE));

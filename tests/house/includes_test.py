@@ -68,7 +68,7 @@ LIBRARIES = [
     (r"lmdb\.h", r"storage/tables/lmdb_(table\.cc|(checkpoint|touch)\.(h|cc))"),
     (r"toml\+\+", r"topology/document\.cc"),
     (r"spdlog|fmt/", r"(wan|region)/io/.*|tools/.*"),
-    (r"zmq", r"(wan|region)/io/.*|client/.*|tools/.*"),
+    (r"zmq", r"(wan|region)/io/.*|client/.*|tools/.*|topology/zmq_calls\.h"),
     (r"liburing", r"region/io/os/socket_batch\.cc"),
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),

@@ -2,8 +2,6 @@
 
 #include "region/io/departure.h"
 
-#include <zmq.h>
-
 #include <catch2/catch.hpp>
 #include <set>
 
@@ -20,13 +18,11 @@ using wan::monotonic_now;
 // Nodes 1 and 2 in one region, 3 in another: 1 asks. The others answer as they are told, or are away.
 struct Asking {
   Asking()
-      : context(zmq_ctx_new()),
-        inquiry(std::make_unique<FileInquiry>(context, cluster.topology, self,
+      : inquiry(std::make_unique<FileInquiry>(context, cluster.topology, self,
                                               cluster.keys.at(self).secret_key)) {}
   ~Asking() {
     inquiry.reset();
     servers.clear();
-    zmq_ctx_term(context);
   }
 
   void open(uint16_t number, const Revision& goes_by) {
@@ -73,7 +69,7 @@ struct Asking {
   wan::Cluster cluster{{2, 1}};
   wan::CapturingLog log;
   ClientKeys client_keys{log, "node=eu-2"};
-  void* const context;
+  zmq::context_t context;
   std::unique_ptr<FileInquiry> inquiry;
   std::vector<std::pair<std::unique_ptr<ClientServer>, Revision>> servers;
   size_t asked = 0;

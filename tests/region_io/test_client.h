@@ -1,16 +1,14 @@
 #pragma once
 // A client that is not bound by our client library: a bare DEALER with any bytes.
 
-#include <zmq.h>
-
 #include <catch2/catch.hpp>
 #include <map>
 #include <string>
 #include <vector>
+#include <zmq.hpp>
 
 #include "region/request/request_codec.h"
 #include "topology/topology.h"
-#include "wan/io/zmq_message.h"
 
 namespace atolldb::region {
 
@@ -49,8 +47,8 @@ class TestClient {
   }
   // Appends what has arrived to `responses` and counts the frames.
   void take() {
-    for (wan::Message part; part.receive(socket_); ++frames) {
-      auto decoded = decode_responses(part.bytes());
+    for (zmq::message_t part; zmq_msg_recv(part.handle(), socket_, ZMQ_DONTWAIT) >= 0; ++frames) {
+      auto decoded = decode_responses(part.to_string_view());
       REQUIRE(decoded.has_value());
       for (auto& response : *decoded) responses.push_back(std::move(response));
     }

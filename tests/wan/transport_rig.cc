@@ -89,18 +89,14 @@ Cluster::Cluster(const std::vector<int>& nodes_in_region) {
   }
 }
 
-Process::Process(const Cluster& cluster, uint16_t number)
-    : number_(NodeNumber{number}), context_(zmq_ctx_new()) {
+Process::Process(const Cluster& cluster, uint16_t number) : number_(NodeNumber{number}) {
   auto opened = Transport::open({number_, cluster.keys.at(number_).secret_key, {}, cluster.compresses},
                                 cluster.topology, context_, log);
   if (!opened) FAIL(opened.error().message);
   transport_ = std::move(*opened);
 }
 
-Process::~Process() {
-  transport_.reset();
-  zmq_ctx_term(context_);
-}
+Process::~Process() { transport_.reset(); }
 
 void Process::pump() { transport_->receive(monotonic_now(), 64, received, changes); }
 

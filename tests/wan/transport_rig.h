@@ -9,6 +9,7 @@
 #include <mutex>
 #include <string>
 #include <vector>
+#include <zmq.hpp>
 
 #include "topology/topology.h"
 #include "wan/io/transport.h"
@@ -65,7 +66,7 @@ class Process {
  private:
   friend bool eventually(const std::vector<Process*>& processes, const std::function<bool()>& condition);
   const NodeNumber number_;
-  void* context_;
+  zmq::context_t context_;
   std::unique_ptr<Transport> transport_;
 };
 

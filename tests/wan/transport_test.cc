@@ -553,7 +553,7 @@ TEST_CASE("transport: cut while frames are on a delayed link, they are gone", "[
 TEST_CASE("transport: address in use, the message names port and remedy", "[wan]") {
   const Cluster cluster({1});
   Process a(cluster, 1);
-  void* context = zmq_ctx_new();
+  zmq::context_t context;
   CapturingLog log;
   {
     const auto second = Transport::open({NodeNumber{1}, cluster.keys.at(NodeNumber{1}).secret_key},
@@ -564,12 +564,11 @@ TEST_CASE("transport: address in use, the message names port and remedy", "[wan]
     CHECK(second.error().message.find("peer address 127.0.0.1:" + port + " is in use") != std::string::npos);
     CHECK(second.error().message.find("ss -ltnp") != std::string::npos);
   }
-  zmq_ctx_term(context);
 }
 
 TEST_CASE("transport: secret key of another node, or no key at all, refused", "[wan]") {
   const Cluster cluster({1, 1});
-  void* context = zmq_ctx_new();
+  zmq::context_t context;
   CapturingLog log;
   const auto open = [&](uint16_t number, const std::string& secret) {
     return Transport::open({NodeNumber{number}, secret}, cluster.topology, context, log).error();
@@ -581,7 +580,6 @@ TEST_CASE("transport: secret key of another node, or no key at all, refused", "[
   CHECK(open(1, "").code == Errc::invalid);
   CHECK(open(1, std::string(40, '\\')).code == Errc::invalid);
   CHECK(open(9, cluster.keys.at(NodeNumber{2}).secret_key).code == Errc::invalid);
-  zmq_ctx_term(context);
 }
 
 }  // namespace

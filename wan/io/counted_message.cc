@@ -3,8 +3,7 @@
 #include <cstring>
 #include <new>
 #include <utility>
-
-#include "crdt/base/ensure.h"
+#include <zmq.hpp>
 
 namespace atolldb::wan {
 namespace {
@@ -25,8 +24,8 @@ void release(void*, void* hint) {
 
 }  // namespace
 
-void init_counted(zmq_msg_t* message, std::string_view head, BytesView body,
-                  const std::shared_ptr<ByteGauge>& queue, std::shared_ptr<const Bytes> frame) {
+zmq::message_t counted_message(std::string_view head, BytesView body, const std::shared_ptr<ByteGauge>& queue,
+                               std::shared_ptr<const Bytes> frame) {
   const size_t size = head.size() + body.size();
   const bool copies = frame == nullptr || !head.empty();
   void* memory = ::operator new(sizeof(Owner) + (copies ? size : 0));
@@ -36,7 +35,7 @@ void init_counted(zmq_msg_t* message, std::string_view head, BytesView body,
   if (!head.empty()) std::memcpy(bytes, head.data(), head.size());
   if (copies && !body.empty()) std::memcpy(bytes + head.size(), body.data(), body.size());
   queue->add(size);
-  ensure(zmq_msg_init_data(message, bytes, size, &release, memory) == 0, "out of memory for a message");
+  return {bytes, size, &release, memory};
 }
 
 }  // namespace atolldb::wan

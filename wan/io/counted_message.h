@@ -2,14 +2,16 @@
 // Messages whose bytes are counted as long as ZeroMQ holds them. Its high-water mark counts messages, and one
 // message may be 32 MiB; this bounds what waits for a slow peer in bytes.
 
-#include <zmq.h>
-
 #include <atomic>
 #include <cstddef>
 #include <memory>
 #include <string_view>
 
 #include "crdt/base/bytes.h"
+
+namespace zmq {
+class message_t;
+}
 
 namespace atolldb::wan {
 
@@ -31,9 +33,9 @@ struct ByteGauge {
   }
 };
 
-// Fills an uninitialized message with `head` and `body`, and counts them until ZeroMQ has encoded or dropped
+// Returns a message with `head` and `body`, and counts them until ZeroMQ has encoded or dropped
 // it. If `body` lies in `frame` and has no head, the message keeps the frame instead of a copy.
-void init_counted(zmq_msg_t* message, std::string_view head, BytesView body,
-                  const std::shared_ptr<ByteGauge>& queue, std::shared_ptr<const Bytes> frame = nullptr);
+zmq::message_t counted_message(std::string_view head, BytesView body, const std::shared_ptr<ByteGauge>& queue,
+                               std::shared_ptr<const Bytes> frame = nullptr);
 
 }  // namespace atolldb::wan

@@ -1,16 +1,12 @@
 #include "wan/io/peer_link.h"
 
-#include <zmq.h>
-
 #include <atomic>
 #include <cstring>
 #include <utility>
 
-#include "crdt/base/retry.h"
 #include "topology/tcp_progress.h"
 #include "wan/io/socket_options.h"
 #include "wan/io/transport.h"
-#include "wan/io/zmq_message.h"
 
 namespace atolldb::wan {
 namespace {
@@ -27,16 +23,16 @@ std::string monitor_endpoint() {
   return "inproc://atoll-peer-monitor-" + std::to_string(next.fetch_add(1));
 }
 
-void set_client_options(ZmqSocket& socket, const std::string& peer_public, const PeerLink::Keys& keys) {
+void set_client_options(zmq::socket_t& socket, const std::string& peer_public, const PeerLink::Keys& keys) {
   set_tcp_options(socket, kHandshakeBytesMax);
-  socket.set(ZMQ_CURVE_SERVERKEY, peer_public);
-  socket.set(ZMQ_CURVE_PUBLICKEY, keys.own_public);
-  socket.set(ZMQ_CURVE_SECRETKEY, keys.own_secret);
-  socket.set(ZMQ_IMMEDIATE, 1);
-  socket.set(ZMQ_SNDHWM, kQueueFramesMax);
-  socket.set(ZMQ_RCVHWM, 1);
-  socket.set(ZMQ_CONNECT_TIMEOUT, kConnectMs);
-  socket.set(ZMQ_RECONNECT_IVL, kReconnectMs);
+  socket.set(zmq::sockopt::curve_serverkey, peer_public);
+  socket.set(zmq::sockopt::curve_publickey, keys.own_public);
+  socket.set(zmq::sockopt::curve_secretkey, keys.own_secret);
+  socket.set(zmq::sockopt::immediate, true);
+  socket.set(zmq::sockopt::sndhwm, kQueueFramesMax);
+  socket.set(zmq::sockopt::rcvhwm, 1);
+  socket.set(zmq::sockopt::connect_timeout, kConnectMs);
+  socket.set(zmq::sockopt::reconnect_ivl, kReconnectMs);
 }
 
 // Returns the size of a part on the wire: CURVE's MESSAGE command (RFC 26) in a ZMTP frame (RFC 23).
@@ -54,32 +50,32 @@ PeerLink::Event event_of(uint16_t number) {
 
 }  // namespace
 
-PeerLink::PeerLink(ZmqSocket socket, ZmqSocket monitor)
+PeerLink::PeerLink(zmq::socket_t socket, zmq::socket_t monitor)
     : monitor_(std::move(monitor)), socket_(std::move(socket)) {}
 
 // ZeroMQ's thread would wait for a reader of its next event, and all connections with it.
 PeerLink::~PeerLink() { zmq_socket_monitor(socket_.handle(), nullptr, 0); }
 
-Result<std::unique_ptr<PeerLink>> PeerLink::open(void* context, const std::string& endpoint,
+Result<std::unique_ptr<PeerLink>> PeerLink::open(zmq::context_t& context, const std::string& endpoint,
                                                  const std::string& peer_public, const Keys& keys,
                                                  BytesView routing_id) {
-  auto socket = ZmqSocket::open(context, ZMQ_DEALER);
+  auto socket = topology::open_socket(context, zmq::socket_type::dealer);
   if (!socket) return socket.error();
-  auto monitor = ZmqSocket::open(context, ZMQ_PAIR);
+  auto monitor = topology::open_socket(context, zmq::socket_type::pair);
   if (!monitor) return monitor.error();
   set_client_options(*socket, peer_public, keys);
-  if (!routing_id.empty()) socket->set(ZMQ_ROUTING_ID, routing_id);
-  if (endpoint.starts_with("tcp://[")) socket->set(ZMQ_IPV6, 1);
+  if (!routing_id.empty()) socket->set(zmq::sockopt::routing_id, routing_id);
+  if (endpoint.starts_with("tcp://[")) socket->set(zmq::sockopt::ipv6, true);
   const std::string events = monitor_endpoint();
   if (zmq_socket_monitor(socket->handle(), events.c_str(), kMonitored) != 0)
     return {Errc::io, std::string("a ZeroMQ socket monitor cannot start: ") + zmq_strerror(zmq_errno())};
   std::unique_ptr<PeerLink> link(new PeerLink(std::move(*socket), std::move(*monitor)));
-  if (retry([&] { return zmq_connect(link->monitor_.handle(), events.c_str()); }) != 0)
-    return {Errc::io, std::string("a ZeroMQ socket monitor cannot be read: ") + zmq_strerror(zmq_errno())};
+  if (const int error = topology::zmq_error_of([&] { link->monitor_.connect(events); }))
+    return {Errc::io, std::string("a ZeroMQ socket monitor cannot be read: ") + zmq_strerror(error)};
   // The first event only signals the descriptor when somebody has looked before and found nothing.
-  link->monitor_.events();
-  if (retry([&] { return zmq_connect(link->socket_.handle(), endpoint.c_str()); }) != 0)
-    return {Errc::io, endpoint + " cannot be connected to: " + zmq_strerror(zmq_errno())};
+  topology::poll_events(link->monitor_);
+  if (const int error = topology::zmq_error_of([&] { link->socket_.connect(endpoint); }))
+    return {Errc::io, endpoint + " cannot be connected to: " + zmq_strerror(error)};
   return link;
 }
 
@@ -102,18 +98,14 @@ bool PeerLink::send_parts(Bytes&& frame) {
 }
 
 bool PeerLink::send_part(BytesView head, BytesView body, bool has_more, std::shared_ptr<const Bytes> frame) {
-  zmq_msg_t message;
-  init_counted(&message, head, body, queued_, std::move(frame));
-  const auto give = [&] {
-    return zmq_msg_send(&message, socket_.handle(), ZMQ_DONTWAIT | (has_more ? ZMQ_SNDMORE : 0));
-  };
-  int rc = retry(give);
+  zmq::message_t message = counted_message(head, body, queued_, std::move(frame));
   // A non-blocking send may decide on old news: ZeroMQ looks at what its I/O thread has to say only every
   // millisecond or so. Asking for the events makes it look.
-  if (rc < 0 && zmq_errno() == EAGAIN && (socket_.events() & ZMQ_POLLOUT) != 0) rc = retry(give);
-  if (rc < 0) zmq_msg_close(&message);
-  if (rc >= 0) backlog_.add(wire_bytes(head.size() + body.size()));
-  return rc >= 0;
+  const bool is_sent =
+      topology::try_send(socket_, message, has_more) ||
+      ((topology::poll_events(socket_) & ZMQ_POLLOUT) != 0 && topology::try_send(socket_, message, has_more));
+  if (is_sent) backlog_.add(wire_bytes(head.size() + body.size()));
+  return is_sent;
 }
 
 std::optional<Duration> PeerLink::backlog(Instant now) {
@@ -124,13 +116,13 @@ std::optional<Duration> PeerLink::backlog(Instant now) {
 }
 
 std::optional<PeerLink::Event> PeerLink::next_event() {
-  for (Message part; part.receive(monitor_.handle());) {
+  for (zmq::message_t part; topology::try_receive(monitor_, part);) {
     // Two parts: number and value, then the endpoint.
     uint16_t number = 0;
-    if (!part.more() || part.bytes().size() < sizeof number + sizeof tcp_fd_) continue;
-    std::memcpy(&number, part.bytes().data(), sizeof number);
+    if (!part.more() || part.size() < sizeof number + sizeof tcp_fd_) continue;
+    std::memcpy(&number, part.data<char>(), sizeof number);
     if (number == ZMQ_EVENT_CONNECTED) {
-      std::memcpy(&tcp_fd_, part.bytes().data() + sizeof number, sizeof tcp_fd_);
+      std::memcpy(&tcp_fd_, part.data<char>() + sizeof number, sizeof tcp_fd_);
       continue;
     }
     if (const auto progress = topology::tcp_progress(tcp_fd_))

@@ -16,10 +16,10 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/result.h"
+#include "topology/zmq_calls.h"
 #include "wan/io/counted_message.h"
 #include "wan/io/frame.h"
 #include "wan/io/send_backlog.h"
-#include "wan/io/zmq_socket.h"
 
 namespace atolldb::wan {
 
@@ -38,7 +38,7 @@ class PeerLink {
   };
 
   // Starts connecting to `endpoint`, an address in numbers. A routing id must be unique. Errc::io.
-  static Result<std::unique_ptr<PeerLink>> open(void* context, const std::string& endpoint,
+  static Result<std::unique_ptr<PeerLink>> open(zmq::context_t& context, const std::string& endpoint,
                                                 const std::string& peer_public, const Keys& keys,
                                                 BytesView routing_id = {});
   ~PeerLink();
@@ -51,15 +51,15 @@ class PeerLink {
   std::optional<Event> next_event();
   // How long the oldest unacknowledged byte has waited, if the connection is making progress.
   std::optional<Duration> backlog(Instant now);
-  int monitor_fd() const { return monitor_.fd(); }
+  int monitor_fd() const { return monitor_.get(zmq::sockopt::fd); }
   // What is queued is still given this long when the link is closed.
-  void set_linger(int milliseconds) { socket_.set(ZMQ_LINGER, milliseconds); }
+  void set_linger(int milliseconds) { socket_.set(zmq::sockopt::linger, milliseconds); }
 
  private:
   bool send_part(BytesView head, BytesView body, bool has_more, std::shared_ptr<const Bytes> frame = nullptr);
-  PeerLink(ZmqSocket socket, ZmqSocket monitor);
+  PeerLink(zmq::socket_t socket, zmq::socket_t monitor);
 
-  ZmqSocket monitor_, socket_;  // the socket goes first
+  zmq::socket_t monitor_, socket_;  // the socket goes first
   std::shared_ptr<ByteGauge> queued_ = std::make_shared<ByteGauge>();
   int tcp_fd_ = -1;               // owned by ZeroMQ, and only asked for its counters
   uint64_t handshake_bytes_ = 0;  // acknowledged before the first frame

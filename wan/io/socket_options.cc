@@ -1,6 +1,6 @@
 #include "wan/io/socket_options.h"
 
-#include <zmq.h>
+#include <zmq.hpp>
 
 namespace atolldb::wan {
 namespace {
@@ -14,15 +14,29 @@ constexpr int kBacklog = 1024;           // a region that comes back connects al
 
 }  // namespace
 
-void set_tcp_options(ZmqSocket& socket, int64_t message_bytes_max) {
-  socket.set(ZMQ_HANDSHAKE_IVL, kHandshakeMs);
-  socket.set(ZMQ_TCP_KEEPALIVE, 1);
-  socket.set(ZMQ_TCP_KEEPALIVE_IDLE, kKeepaliveIdleSeconds);
-  socket.set(ZMQ_TCP_KEEPALIVE_INTVL, kKeepaliveIntervalSeconds);
-  socket.set(ZMQ_TCP_KEEPALIVE_CNT, kKeepaliveProbes);
-  socket.set(ZMQ_TCP_MAXRT, kUnacknowledgedMs);
-  socket.set(ZMQ_BACKLOG, kBacklog);
-  socket.set(ZMQ_MAXMSGSIZE, message_bytes_max + kWireOverheadBytes);
+void set_tcp_options(zmq::socket_t& socket, int64_t message_bytes_max) {
+  socket.set(zmq::sockopt::handshake_ivl, kHandshakeMs);
+  socket.set(zmq::sockopt::tcp_keepalive, 1);
+  socket.set(zmq::sockopt::tcp_keepalive_idle, kKeepaliveIdleSeconds);
+  socket.set(zmq::sockopt::tcp_keepalive_intvl, kKeepaliveIntervalSeconds);
+  socket.set(zmq::sockopt::tcp_keepalive_cnt, kKeepaliveProbes);
+  socket.set(zmq::sockopt::tcp_maxrt, kUnacknowledgedMs);
+  socket.set(zmq::sockopt::backlog, kBacklog);
+  socket.set(zmq::sockopt::maxmsgsize, message_bytes_max + kWireOverheadBytes);
+}
+
+std::string bind_failure(const topology::Address& address, std::string_view what, int error) {
+  const std::string port = std::to_string(address.port);
+  std::string text = std::string(what) + " address " + address.text();
+  if (error == EADDRINUSE)
+    return text + " is in use: another process listens on port " + port + "; `ss -ltnp 'sport = :" + port +
+           "'` shows which one";
+  if (error == EADDRNOTAVAIL || error == ENODEV)
+    return text +
+           " does not belong to this machine; the topology, or [listen] of the node's settings, must name "
+           "one of its own";
+  if (error == EACCES) return text + " may not be bound by this user (ports below 1024 need a capability)";
+  return text + " cannot be bound: " + zmq_strerror(error);
 }
 
 }  // namespace atolldb::wan

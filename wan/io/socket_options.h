@@ -1,7 +1,14 @@
 #pragma once
-// The options that every TCP socket of a node has, listening or connecting.
+// The options that every TCP socket of a node has, and the message for a failure to listen.
 
-#include "wan/io/zmq_socket.h"
+#include <string>
+#include <string_view>
+
+#include "topology/topology.h"
+
+namespace zmq {
+class socket_t;
+}
 
 namespace atolldb::wan {
 
@@ -13,6 +20,9 @@ inline constexpr int64_t kWireOverheadBytes = 128;
 //
 // TCP notices, and not ZMTP's heartbeats: ZeroMQ 4.3 aborts the process when one is due, or is to be
 // answered, on a connection that broke while its input was stopped for a full queue.
-void set_tcp_options(ZmqSocket& socket, int64_t message_bytes_max);
+void set_tcp_options(zmq::socket_t& socket, int64_t message_bytes_max);
+
+// Says why an address cannot be bound. `what` names the address, as in "peer", and `error` is an errno.
+std::string bind_failure(const topology::Address& address, std::string_view what, int error);
 
 }  // namespace atolldb::wan

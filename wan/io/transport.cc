@@ -2,11 +2,11 @@
 
 #include <sys/epoll.h>
 #include <unistd.h>
-#include <zmq.h>
 
 #include <algorithm>
 #include <charconv>
 #include <cstring>
+#include <deque>
 #include <map>
 #include <optional>
 #include <random>
@@ -22,8 +22,6 @@
 #include "wan/io/peer_link.h"
 #include "wan/io/socket_options.h"
 #include "wan/io/zap_handler.h"
-#include "wan/io/zmq_message.h"
-#include "wan/io/zmq_socket.h"
 
 namespace atolldb::wan {
 namespace {
@@ -47,8 +45,8 @@ struct Sender {
   NodeNumber node{};
   std::string_view public_key;
 };
-std::optional<Sender> sender_of(const Message& message) {
-  const char* user = message.property("User-Id");
+std::optional<Sender> sender_of(const zmq::message_t& message) {
+  const char* user = zmq_msg_gets(message.handle(), "User-Id");  // cppzmq would throw if there is none.
   if (user == nullptr) return std::nullopt;
   uint16_t number = 0;
   const char* end = user + std::strlen(user);
@@ -57,11 +55,34 @@ std::optional<Sender> sender_of(const Message& message) {
   return Sender{NodeNumber{number}, {stop + 1, end}};
 }
 
+// Receives the parts that follow `first`, and returns the body of their frame. Returns nothing unless they
+// are an uncompressed frame of at most `bytes_max` that PeerLink has split.
+std::optional<Bytes> join_parts(const zmq::message_t& first, zmq::socket_t& socket, size_t bytes_max) {
+  bool is_valid =
+      first.size() == kFrameHeadBytes + kFramePartBytes && read_head(first.to_string_view()) == FrameHead{};
+  size_t bytes = kFramePartBytes;
+  std::deque<zmq::message_t> rest;
+  for (bool has_more = true; has_more;) {
+    if (!topology::try_receive(socket, rest.emplace_back())) return std::nullopt;
+    has_more = rest.back().more();
+    bytes += rest.back().size();
+    is_valid = is_valid && bytes <= bytes_max && (!has_more || rest.back().size() == kFramePartBytes);
+    if (!is_valid) rest.clear();
+  }
+  if (!is_valid) return std::nullopt;
+  Bytes body;
+  body.reserve(bytes);
+  body += first.to_string_view().substr(kFrameHeadBytes);
+  for (const zmq::message_t& part : rest) body += part.to_string_view();
+  return body;
+}
+
 class ZmqTransport final : public Transport {
  public:
-  ZmqTransport(const topology::Topology& topology, const topology::Node& self, EventLog& log, void* context,
-               PeerLink::Keys&& keys, ZmqSocket router, std::unique_ptr<ZapHandler> zap, int control_fd,
-               std::vector<uint16_t> ports, const TransportConfig& config);
+  ZmqTransport(const topology::Topology& topology, const topology::Node& self, EventLog& log,
+               zmq::context_t& context, PeerLink::Keys&& keys, zmq::socket_t router,
+               std::unique_ptr<ZapHandler> zap, int control_fd, std::vector<uint16_t> ports,
+               const TransportConfig& config);
   ~ZmqTransport() override;
 
   void adopt(Instant now, const topology::Topology& topology) override;
@@ -74,7 +95,7 @@ class ZmqTransport final : public Transport {
   bool receive(Instant now, size_t frames_max, std::vector<Received>& frames,
                std::vector<LinkChange>& changes) override;
   void look(Instant now, std::vector<NodeNumber>& arriving, std::vector<SlowSend>& sending) override;
-  std::vector<int> poll_fds() const override { return {router_.fd(), control_fd_}; }
+  std::vector<int> poll_fds() const override { return {router_.get(zmq::sockopt::fd), control_fd_}; }
   Instant next_deadline() const override;
   void set_cut(const std::vector<RegionId>& regions) override;
   TransportStats stats() const override;
@@ -112,7 +133,7 @@ class ZmqTransport final : public Transport {
   void handle_link_events(Instant now, Peer& peer);
   void log_refusals(Instant now);
   bool receive_one(Instant now, std::vector<Received>& frames);
-  void take_frame(Instant now, BytesView route, Message& message, std::vector<Received>& frames);
+  void take_frame(Instant now, BytesView route, zmq::message_t& message, std::vector<Received>& frames);
   std::optional<Bytes> unpack(Instant now, Peer& peer, FrameKind kind, BytesView body);
   void note_source(Instant now, Peer& peer, int fd);
   bool is_arriving(Instant now, Peer& peer);
@@ -120,17 +141,17 @@ class ZmqTransport final : public Transport {
   bool cut(const Peer& peer) const { return cut_[raw(peer.node.region)]; }
   Peer* find(NodeNumber number);
   // Returns nullptr if the topology no longer has the sender, or has another key for it.
-  Peer* find_sender(const Message& message);
+  Peer* find_sender(const zmq::message_t& message);
   void log(LogLevel level, const std::string& phrase, const std::string& fields);
 
   EventLog& log_;
   const std::string who_;  // the first fields of every log line
   const RegionId region_;
-  void* const context_;
+  zmq::context_t& context_;
   const PeerLink::Keys keys_;
   topology::Resolver resolver_;
   std::unique_ptr<ZapHandler> zap_;  // must outlive the router, whose connections it authenticates
-  ZmqSocket router_;
+  zmq::socket_t router_;
   const int control_fd_;  // epoll over the monitors and the ZAP handler: one descriptor however many peers
   const std::vector<uint16_t> ports_;  // the router's listening ports
   std::map<NodeNumber, Peer> peers_;
@@ -146,7 +167,7 @@ class ZmqTransport final : public Transport {
 };
 
 ZmqTransport::ZmqTransport(const topology::Topology& topology, const topology::Node& self, EventLog& log,
-                           void* context, PeerLink::Keys&& keys, ZmqSocket router,
+                           zmq::context_t& context, PeerLink::Keys&& keys, zmq::socket_t router,
                            std::unique_ptr<ZapHandler> zap, int control_fd, std::vector<uint16_t> ports,
                            const TransportConfig& config)
     : log_(log),
@@ -300,7 +321,7 @@ ZmqTransport::Peer* ZmqTransport::find(NodeNumber number) {
   return found == peers_.end() ? nullptr : &found->second;
 }
 
-ZmqTransport::Peer* ZmqTransport::find_sender(const Message& message) {
+ZmqTransport::Peer* ZmqTransport::find_sender(const zmq::message_t& message) {
   const auto sender = sender_of(message);
   Peer* peer = sender ? find(sender->node) : nullptr;
   return peer != nullptr && peer->node.public_key == sender->public_key ? peer : nullptr;
@@ -392,15 +413,17 @@ bool ZmqTransport::receive(Instant now, size_t frames_max, std::vector<Received>
 }
 
 bool ZmqTransport::receive_one(Instant now, std::vector<Received>& frames) {
-  Message route;
-  if (!route.receive(router_.handle())) return false;
-  Message message;
-  if (route.more() && message.receive(router_.handle())) take_frame(now, route.bytes(), message, frames);
+  zmq::message_t route;
+  if (!topology::try_receive(router_, route)) return false;
+  zmq::message_t message;
+  if (route.more() && topology::try_receive(router_, message))
+    take_frame(now, route.to_string_view(), message, frames);
   return true;
 }
 
-void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, std::vector<Received>& frames) {
-  auto frame = message.more() ? join_parts(message, router_.handle(), kPeerFrameBytesMax) : std::nullopt;
+void ZmqTransport::take_frame(Instant now, BytesView route, zmq::message_t& message,
+                              std::vector<Received>& frames) {
+  auto frame = message.more() ? join_parts(message, router_, kPeerFrameBytesMax) : std::nullopt;
   Peer* peer = find_sender(message);
   // The sender's key was replaced while it was connected, or the connection has no user id, because ZeroMQ
   // admits connections unauthenticated while no ZAP handler runs. The frame is dropped in both cases.
@@ -409,10 +432,10 @@ void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, st
     return;
   }
   if (message.more() && !frame) return refuse_frame(now, *peer, "problem=\"a message of several parts\"");
-  const auto head = read_head(message.bytes());
+  const auto head = read_head(message.to_string_view());
   const bool is_copy = head && head->kind == static_cast<uint8_t>(FrameKind::copy);
   if (!is_copy) {
-    note_source(now, *peer, message.source_fd());
+    note_source(now, *peer, zmq_msg_get(message.handle(), ZMQ_SRCFD));
     peer->reads_compressed = route.starts_with(kReadsCompressed);
     peer->reads_parts = route.starts_with(kReadsParts);
     peer->reads_shared_ends = route.starts_with(kReadsSharedEnds);
@@ -425,7 +448,7 @@ void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, st
     return refuse_frame(now, *peer,
                         "problem=\"another protocol version\" found=" + std::to_string(head->version) + "/" +
                             std::to_string(head->kind) + " expected=" + std::to_string(kFrameVersion) + "/1");
-  const BytesView body = message.bytes().substr(kFrameHeadBytes);
+  const BytesView body = message.to_string_view().substr(kFrameHeadBytes);
   if (!frame) frame = unpack(now, *peer, kind, body);  // A cut link keeps its compression stream, too.
   if (!frame) return;
   if (cut(*peer)) {
@@ -564,24 +587,39 @@ TransportStats ZmqTransport::stats() const {
   return stats;
 }
 
-Result<ZmqSocket> open_router(void* context, const topology::Node& self, const TransportConfig& config) {
-  auto router = ZmqSocket::open(context, ZMQ_ROUTER);
+// Host names are resolved, and "*" is every interface.
+Status bind_router(zmq::socket_t& router, const topology::Address& address) {
+  std::string endpoint = "tcp://*:" + std::to_string(address.port);
+  if (address.host != "*") {
+    const auto at = topology::find_address(address);
+    if (!at) return {Errc::io, "peer address: " + at.error().message};
+    endpoint = topology::endpoint_of(*at);
+    if (at->ss_family == AF_INET6) router.set(zmq::sockopt::ipv6, true);
+  }
+  const int error = topology::zmq_error_of([&] { router.bind(endpoint); });
+  return error == 0 ? ok() : Status(Errc::io, bind_failure(address, "peer", error));
+}
+
+Result<zmq::socket_t> open_router(zmq::context_t& context, const topology::Node& self,
+                                  const TransportConfig& config) {
+  auto router = topology::open_socket(context, zmq::socket_type::router);
   if (!router) return router;
   set_tcp_options(*router, kPeerFrameBytesMax + kFrameHeadBytes);
-  router->set(ZMQ_CURVE_SERVER, 1);
-  router->set(ZMQ_CURVE_SECRETKEY, config.secret_key);
-  router->set(ZMQ_ZAP_DOMAIN, std::string_view(kZapDomain));
-  router->set(ZMQ_RCVHWM, kReceivedFramesMax);
-  router->set(ZMQ_SNDHWM, 1);  // nothing is ever sent on it
-  if (auto bound = bind_addresses(*router, config.listen, self.peer, "peer"); !bound) return bound.error();
+  router->set(zmq::sockopt::curve_server, true);
+  router->set(zmq::sockopt::curve_secretkey, config.secret_key);
+  router->set(zmq::sockopt::zap_domain, kZapDomain);
+  router->set(zmq::sockopt::rcvhwm, kReceivedFramesMax);
+  router->set(zmq::sockopt::sndhwm, 1);  // nothing is ever sent on it
+  for (const topology::Address& address : config.listen.empty() ? std::vector{self.peer} : config.listen)
+    if (Status bound = bind_router(*router, address); !bound) return bound.error();
   return router;
 }
 
 }  // namespace
 
 Result<std::unique_ptr<Transport>> Transport::open(const TransportConfig& config,
-                                                   const topology::Topology& topology, void* zmq_context,
-                                                   EventLog& log) {
+                                                   const topology::Topology& topology,
+                                                   zmq::context_t& zmq_context, EventLog& log) {
   const topology::Node* self = topology.find(config.self);
   if (self == nullptr)
     return {Errc::invalid, "the topology has no node with number " + std::to_string(raw(config.self))};

@@ -28,6 +28,10 @@
 #include "wan/io/frame.h"
 #include "wan/io/send_backlog.h"
 
+namespace zmq {
+class context_t;
+}
+
 namespace atolldb::wan {
 
 // Holds crdt::kDeltaBytesMax, or the rows of such a key, the other messages of their frame, and the wrapper
@@ -66,8 +70,8 @@ class Transport {
   // cannot be bound (it says why and what to do). Errc::invalid: the topology does not have the node, or has
   // another public key for it than the secret key's.
   static Result<std::unique_ptr<Transport>> open(const TransportConfig& config,
-                                                 const topology::Topology& topology, void* zmq_context,
-                                                 EventLog& log);
+                                                 const topology::Topology& topology,
+                                                 zmq::context_t& zmq_context, EventLog& log);
   virtual ~Transport() = default;
 
   // Another topology counts: connections come and go with its regions and nodes, their addresses

@@ -2,14 +2,11 @@
 
 #include <sys/eventfd.h>
 #include <unistd.h>
-#include <zmq.h>
 
 #include <array>
 #include <utility>
 
-#include "crdt/base/retry.h"
 #include "wan/io/curve_keys.h"
-#include "wan/io/zmq_message.h"
 
 namespace atolldb::wan {
 namespace {
@@ -19,33 +16,32 @@ constexpr size_t kRefusalsKeptMax = 16;
 // A ZAP request (RFC 27) has: version, request id, domain, address, identity, mechanism, credentials.
 constexpr size_t kRequestParts = 7;
 
-std::vector<std::string> receive_parts(void* socket) {
+std::vector<std::string> receive_parts(zmq::socket_t& socket) {
   std::vector<std::string> parts;
-  for (Message part; part.receive(socket);) {
-    parts.emplace_back(part.bytes());
+  for (zmq::message_t part; topology::try_receive(socket, part);) {
+    parts.push_back(part.to_string());
     if (!part.more()) break;
   }
   return parts;
 }
 
-void send_parts(void* socket, const std::array<std::string, 6>& parts) {
+void send_parts(zmq::socket_t& socket, const std::array<std::string, 6>& parts) {
   for (size_t i = 0; i < parts.size(); ++i)
-    retry([&] {
-      return zmq_send(socket, parts[i].data(), parts[i].size(), i + 1 < parts.size() ? ZMQ_SNDMORE : 0);
-    });
+    topology::try_send(socket, zmq::buffer(parts[i]), i + 1 < parts.size());
 }
 
 }  // namespace
 
-ZapHandler::ZapHandler(ZmqSocket socket, int stop_fd, int event_fd)
+ZapHandler::ZapHandler(zmq::socket_t socket, int stop_fd, int event_fd)
     : socket_(std::move(socket)), stop_fd_(stop_fd), event_fd_(event_fd) {}
 
-Result<std::unique_ptr<ZapHandler>> ZapHandler::start(void* context, const topology::Topology& topology,
+Result<std::unique_ptr<ZapHandler>> ZapHandler::start(zmq::context_t& context,
+                                                      const topology::Topology& topology,
                                                       const topology::Node& self) {
-  auto socket = ZmqSocket::open(context, ZMQ_REP);
+  auto socket = topology::open_socket(context, zmq::socket_type::rep);
   if (!socket) return socket.error();
-  if (zmq_bind(socket->handle(), "inproc://zeromq.zap.01") != 0)
-    return {Errc::io, std::string("the ZAP handler cannot start: ") + zmq_strerror(zmq_errno())};
+  if (const int error = topology::zmq_error_of([&] { socket->bind("inproc://zeromq.zap.01"); }))
+    return {Errc::io, std::string("the ZAP handler cannot start: ") + zmq_strerror(error)};
   const int stop = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK), event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   ensure(stop >= 0 && event >= 0, "no file descriptor for an eventfd");
   std::unique_ptr<ZapHandler> handler(new ZapHandler(std::move(*socket), stop, event));
@@ -79,16 +75,11 @@ ZapHandler::~ZapHandler() {
 }
 
 void ZapHandler::run() {
-  std::array<zmq_pollitem_t, 2> items{zmq_pollitem_t{socket_.handle(), 0, ZMQ_POLLIN, 0},
-                                      zmq_pollitem_t{nullptr, stop_fd_, ZMQ_POLLIN, 0}};
-  while (true) {
-    if (zmq_poll(items.data(), items.size(), -1) < 0) {
-      if (zmq_errno() == EINTR) continue;
-      return;  // The ZeroMQ context is shutting down.
-    }
-    if (items[1].revents != 0) return;
+  std::array<zmq::pollitem_t, 2> items{zmq::pollitem_t{socket_.handle(), 0, ZMQ_POLLIN, 0},
+                                       zmq::pollitem_t{nullptr, stop_fd_, ZMQ_POLLIN, 0}};
+  // An error means that the ZeroMQ context is shutting down.
+  while (topology::zmq_error_of([&] { zmq::poll(items); }) == 0 && items[1].revents == 0)
     if (items[0].revents != 0) answer_one();
-  }
 }
 
 Result<std::string> ZapHandler::find_peer(const std::string& public_key) const {
@@ -101,7 +92,7 @@ Result<std::string> ZapHandler::find_peer(const std::string& public_key) const {
 }
 
 void ZapHandler::answer_one() {
-  const auto request = receive_parts(socket_.handle());
+  const auto request = receive_parts(socket_);
   if (request.empty()) return;
   Refusal refusal;
   std::string user;
@@ -121,7 +112,7 @@ void ZapHandler::answer_one() {
   // A refusal has status 300 (temporary) and not 400. After a 400 the other side never reconnects, so a node
   // whose key is added later would stay disconnected.
   const char* const status = accepted ? "200" : "300";
-  send_parts(socket_.handle(), {"1.0", id, status, accepted ? "OK" : "refused", user, ""});
+  send_parts(socket_, {"1.0", id, status, accepted ? "OK" : "refused", user, ""});
   if (accepted) return;
   if (request.size() > 3) refusal.address = request[3];
   note(std::move(refusal));

@@ -21,7 +21,7 @@
 #include "crdt/base/ids.h"
 #include "crdt/base/result.h"
 #include "topology/topology.h"
-#include "wan/io/zmq_socket.h"
+#include "topology/zmq_calls.h"
 
 namespace atolldb::wan {
 
@@ -38,7 +38,8 @@ class ZapHandler {
   // A connection that is let in has node number and public key as its user id, with a blank between them:
   // ZeroMQ asks once, and whoever receives its frames has to see whether the topology still gives the node
   // that key. Binds inproc://zeromq.zap.01 in the context; one handler a context. Errc::io.
-  static Result<std::unique_ptr<ZapHandler>> start(void* context, const topology::Topology& topology,
+  static Result<std::unique_ptr<ZapHandler>> start(zmq::context_t& context,
+                                                   const topology::Topology& topology,
                                                    const topology::Node& self);
   ~ZapHandler();
 
@@ -50,14 +51,14 @@ class ZapHandler {
   std::vector<Refusal> take_refusals();
 
  private:
-  ZapHandler(ZmqSocket socket, int stop_fd, int event_fd);
+  ZapHandler(zmq::socket_t socket, int stop_fd, int event_fd);
   void run();
   void answer_one();
   // The user id of a key, or why it is refused. Requires: mutex_ is held.
   Result<std::string> find_peer(const std::string& public_key) const;
   void note(Refusal refusal);
 
-  ZmqSocket socket_;
+  zmq::socket_t socket_;
   const int stop_fd_, event_fd_;
   NodeNumber self_{};
   RegionId region_{};

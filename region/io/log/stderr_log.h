@@ -1,11 +1,12 @@
 #pragma once
 // Writes the daemon's log to standard error or a file, as text or as one JSON object per line. Any thread may
-// write, and a slow reader of the log blocks no thread (log_output.h).
+// write. The lines wait in the queue of spdlog's asynchronous logger, so a slow reader of the log blocks no
+// thread. A full queue drops its oldest lines, and the next line that is written says how many.
 
+#include <memory>
 #include <string>
 
 #include "crdt/base/log.h"
-#include "region/io/log/log_output.h"
 
 namespace atolldb::region {
 
@@ -13,15 +14,17 @@ class StderrLog final : public EventLog {
  public:
   // Lines below `level` are left out. `file` is empty, or the path that log_into() has opened.
   StderrLog(LogLevel level, bool json, const std::string& file = {});
+  ~StderrLog() override;
   void write(LogLevel level, std::string_view line) override;
-  void flush() { output_.flush(); }  // This waits for at most a second.
+  // Waits for at most a second, and returns whether the waiting lines have been written.
+  bool flush();
   // Reopens the log file. The log must have been constructed with a file.
-  void reopen() { output_.reopen(); }
+  void reopen();
 
  private:
+  struct Output;
   const LogLevel level_;
-  const bool json_;
-  LogOutput output_;
+  std::unique_ptr<Output> output_;
 };
 
 }  // namespace atolldb::region

@@ -11,7 +11,7 @@
 #include "region/io/net/client_socket.h"
 #include "region/io/os/epoll.h"
 #include "topology/resolver.h"
-#include "wan/io/zmq_socket.h"
+#include "wan/io/socket_options.h"
 
 namespace atolldb::region {
 

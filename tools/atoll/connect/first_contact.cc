@@ -1,7 +1,5 @@
 #include "tools/atoll/connect/first_contact.h"
 
-#include <zmq.h>
-
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -33,7 +31,7 @@ class ContactRound : public client::Links::Handler {
  public:
   ContactRound(const std::string& secret_key, region::Request request, bool by_slots,
                const Patience& patience)
-      : links_(context_.get(), 0, key_pair_of(secret_key)),
+      : links_(context_, 0, key_pair_of(secret_key)),
         request_(std::move(request)),
         by_slots_(by_slots),
         patience_(patience) {
@@ -86,7 +84,7 @@ class ContactRound : public client::Links::Handler {
     links_.send(link, region::encode_client_requests(requests, by_slots));
   }
 
-  const std::unique_ptr<void, int (*)(void*)> context_{zmq_ctx_new(), zmq_ctx_term};
+  zmq::context_t context_;
   client::Links links_;
   region::Request request_;
   const bool by_slots_;
