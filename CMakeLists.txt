@@ -13,7 +13,8 @@ find_package(Threads REQUIRED)
 pkg_check_modules(ATOLL_LIBRARIES REQUIRED IMPORTED_TARGET cppzmq libzmq libxxhash tomlplusplus)
 
 file(GLOB_RECURSE nested_sources CONFIGURE_DEPENDS crdt/*.cc topology/*.cc)
-file(GLOB sources CONFIGURE_DEPENDS region/request/*.cc client/*.cc)
+file(GLOB sources CONFIGURE_DEPENDS region/request/*.cc client/*.cc
+  region/services/feed/changes.cc region/services/feed/partition_reader.cc)
 add_library(atoll STATIC ${nested_sources} ${sources})
 add_library(atoll::atoll ALIAS atoll)
 # The public headers need only C++20, so that applications can keep their standard.

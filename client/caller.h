@@ -150,6 +150,21 @@ class Caller {
     return run(calls::ltrim(key, first, last));
   }
 
+  // These pop from the first key that has an item, or else wait for one. They return nothing after `timeout`,
+  // which may be 0 or milliseconds::max(). A wait continues through failovers. It is rejected with
+  // Errc::version by a node before version 0.8.
+  Reply<std::optional<PoppedItem>> blpop(const std::vector<Bytes>& keys, std::chrono::milliseconds timeout);
+  Reply<std::optional<PoppedItem>> brpop(const std::vector<Bytes>& keys, std::chrono::milliseconds timeout);
+  Reply<std::optional<PoppedMember>> bzpopmin(const std::vector<Bytes>& keys,
+                                              std::chrono::milliseconds timeout);
+  Reply<std::optional<PoppedMember>> bzpopmax(const std::vector<Bytes>& keys,
+                                              std::chrono::milliseconds timeout);
+  // These work like calls::xread and calls::xreadgroup, and wait in the same way. `after` may be "$".
+  Reply<StreamEntries> await_entries(BytesView key, BytesView after, uint64_t count,
+                                     std::chrono::milliseconds timeout);
+  Reply<StreamEntries> await_group_entries(BytesView key, BytesView group, BytesView consumer, uint64_t count,
+                                           std::chrono::milliseconds timeout);
+
   Reply<Unit> hset(BytesView key, BytesView field, BytesView value, BytesView context) {
     return run(calls::hset(key, field, value, context));
   }

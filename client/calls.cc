@@ -5,7 +5,6 @@
 
 #include "client/make_call.h"
 #include "crdt/base/redis_reply.h"
-#include "crdt/causality/hlc.h"
 #include "crdt/encoding/codec.h"
 #include "region/request/request_conflict.h"
 
@@ -18,12 +17,6 @@ using region::Response;
 void take_got(Response& response, Got& got) {
   if (response.found) got.value = std::move(response.value);
   got.hidden = response.hidden;
-}
-
-// A TTL of 0 or less yields an expiry time in the past.
-region::Expiry expiry_in(std::chrono::milliseconds lives) {
-  if (lives.count() <= 0) return {region::Expiry::Kind::at, 1};
-  return {region::Expiry::Kind::in, std::min(static_cast<uint64_t>(lives.count()), crdt::kDeadlineMax)};
 }
 
 void take_life(Response& response, Life& out) {
@@ -69,8 +62,6 @@ void take_conflicts(Response& response, std::vector<Conflict>& out) {
   for (const Bytes& value : response.values)
     if (auto entry = region::decode_conflict(value)) out.push_back(conflict_of(std::move(*entry)));
 }
-
-void take_whether(Response& response, bool& any) { any = response.number > 0; }
 
 void take_fields(Response& page, Fields& fields) {
   for (size_t i = 0; i + 1 < page.values.size(); i += 2)
@@ -161,6 +152,10 @@ Call<std::optional<int64_t>> hadd(BytesView key, BytesView field, int64_t amount
   auto call = make(Op::hadd, key, take_sum, {Bytes(field)});
   call.request.amount = amount;
   return call;
+}
+
+Call<int64_t> publish(BytesView channel, BytesView message) {
+  return with_value(message, counted(Op::publish, channel, {}));
 }
 
 // The first argument is usually the key, so the call goes to the node that coordinates such a key.

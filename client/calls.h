@@ -122,6 +122,15 @@ Call<bool> expire(BytesView key, std::chrono::milliseconds lives);
 Call<bool> persist(BytesView key);  // Returns false if the key had no TTL.
 Call<Life> life(BytesView key);
 
+// ---- conditional writes, which return whether they have written. A condition holds within one region. The
+// key gets the TTL `lives`, or none.
+using Lifetime = std::optional<std::chrono::milliseconds>;
+Call<bool> set_if_absent(BytesView key, BytesView value, Lifetime lives = {});
+Call<bool> set_if_present(BytesView key, BytesView value, Lifetime lives = {});
+Call<bool> set_if_equal(BytesView key, BytesView expected, BytesView value, Lifetime lives = {});
+Call<bool> hset_if_absent(BytesView key, BytesView field, BytesView value);
+Call<bool> del_if_equal(BytesView key, BytesView expected);  // This runs a script.
+
 // ---- counters: strings that are numbers, or absent
 // Applies the increment exactly once, even if it is retried. Returns the new value, or nothing if a retry
 // finds the increment already applied, because the value of that moment is not kept.
@@ -180,6 +189,39 @@ Call<int64_t> linsert_after(BytesView key, BytesView pivot, BytesView item);
 // number of removed items.
 Call<int64_t> lrem(BytesView key, BytesView item, int64_t count = 0);
 Call<int64_t> ltrim(BytesView key, int64_t first, int64_t last);  // keeps that range; counts removed items
+
+// ---- streams. An id is a text such as "1700000000000-0", and a count of 0 means no limit.
+// Returns the new entry's id. With `length_max`, the oldest entries beyond that number are removed.
+Call<Bytes> xadd(BytesView key, const Fields& fields, std::optional<uint64_t> length_max = {});
+Call<int64_t> xlen(BytesView key);
+Call<int64_t> xdel(BytesView key, std::vector<Bytes> ids);  // entries that were there
+// These three read a long result in pages, which do not form a snapshot.
+Call<StreamEntries> xrange(BytesView key, BytesView first = "-", BytesView last = "+", uint64_t count = 0);
+Call<StreamEntries> xrevrange(BytesView key, BytesView last = "+", BytesView first = "-", uint64_t count = 0);
+Call<StreamEntries> xread(BytesView key, BytesView after, uint64_t count);
+// Also creates the stream if it is absent. "$" stands for the stream's last id.
+Call<Unit> xgroup_create(BytesView key, BytesView group, BytesView after = "$");
+// Delivers entries that the group has not delivered yet. It may return fewer than `count` although more wait.
+Call<StreamEntries> xreadgroup(BytesView key, BytesView group, BytesView consumer, uint64_t count);
+Call<int64_t> xack(BytesView key, BytesView group, std::vector<Bytes> ids);  // entries that were pending
+// Gives the consumer a page of the entries that have been pending for at least `idle`.
+Call<ScanPage<StreamEntry>> xautoclaim(BytesView key, BytesView group, BytesView consumer,
+                                       std::chrono::milliseconds idle, BytesView from = {});
+
+// ---- scans, which read one page. `from` is empty, or the previous page's `next`. A whole scan returns every
+// key or item that exists from its beginning to its end.
+Call<ScanPage<TypedKey>> scan(BytesView from = {});  // the keys of the client's database
+Call<ScanPage<Bytes>> sscan(BytesView key, BytesView from = {});
+Call<ScanPage<Fields::value_type>> hscan(BytesView key, BytesView from = {});
+Call<ScanPage<ScoredMember>> zscan(BytesView key, BytesView from = {});
+
+// ---- scripts and messages
+// Runs a Lua script exactly once, on the group of the first key. An error that the script raises rejects the
+// call, and becomes its message. So does an error that the script returns, unless the script may have written.
+// That error becomes the value. The script cannot publish.
+Call<RedisValue> eval(BytesView source, const std::vector<Bytes>& keys, std::vector<Bytes> arguments = {});
+// Returns the number of subscribers. If the node that was asked fails, the outcome is unknown.
+Call<int64_t> publish(BytesView channel, BytesView message);
 
 // ---- any Redis command that needs no connection of its own, such as {"XADD", "events", "*", "a", "1"}
 // An error reply rejects the call, and becomes its message. Only the error of a command that has run, such as

@@ -1,11 +1,11 @@
 #include "client/client.h"
 
 #include <algorithm>
-#include <random>
 #include <semaphore>
 #include <utility>
 
 #include "client/distance.h"
+#include "client/internals.h"
 #include "client/loop.h"
 #include "crdt/base/ensure.h"
 #include "region/request/refusals.h"
@@ -17,11 +17,6 @@ namespace {
 
 using region::Request;
 using region::Response;
-
-uint64_t entropy() {
-  std::random_device device;
-  return (uint64_t{device()} << 32) | device();
-}
 
 CoreConfig core_config(const Options& options) {
   CoreConfig config;
@@ -192,5 +187,6 @@ RegionId Client::region() const { return region_; }
 uint64_t Client::retries() const { return loop_->retries(); }
 uint64_t Client::hedges() const { return loop_->hedges(); }
 uint32_t Client::deadline_ms() const { return deadline_ms_; }
+std::vector<NodeStatistics> Client::statistics() const { return loop_->statistics(); }
 
 }  // namespace atolldb::client

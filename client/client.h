@@ -12,10 +12,12 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "client/caller.h"
 #include "client/failover.h"
 #include "client/reply.h"
+#include "client/statistics.h"
 #include "client/target.h"
 #include "crdt/base/result.h"
 #include "region/request/request.h"
@@ -79,10 +81,13 @@ class Client final : public Caller {
   uint64_t retries() const;      // attempts beyond the first of each request
   uint64_t hedges() const;       // the retries that were hedged reads
   uint32_t deadline_ms() const;  // each call's timeout
+  // Has an entry for each node that the client has heard of.
+  std::vector<NodeStatistics> statistics() const;
 
  private:
   Client(std::unique_ptr<Loop> loop, RegionId region, const Options& options);
   friend class Session;
+  friend struct Internals;
   bool submit(region::Request&& request, Callback callback) override;
   bool submit_of_session(region::Request&& request, bool elsewhere, Callback callback);
   void check_may_wait() const override;

@@ -8,6 +8,7 @@
 #include "crdt/base/ensure.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
+#include "region/request/request_library.h"
 #include "topology/places.h"
 #include "topology/site_distance.h"
 
@@ -78,6 +79,7 @@ void Core::adopt(const topology::Topology& topology) {
     if (number >= first_links_.size()) first_links_.resize(number + 1);
     first_links_[number] = static_cast<uint32_t>(links_.size());
     nodes_.push_back(node.number);
+    tallies_.push_back({{.node = node.number, .name = node.name}});
     links_.resize(links_.size() + config_.connections_per_node);
   }
   places_.assign(first_links_.size(), 0);
@@ -126,6 +128,10 @@ void Core::prepare(Instant now, Slot& slot, region::Request&& request, const Tar
   slot.request.id.reset();
   // A program that was compiled for version 0.3 has padding in the place of these members.
   slot.request.passes_holds = slot.request.needs_quorum = false;
+  if (region::arg::Count::belongs_to(slot.request.op) && slot.request.value == kPopIsWoken) {
+    slot.request.passes_holds = true;
+    slot.request.value.clear();
+  }
   if (region::is_read(slot.request.op)) slot.request.regions = 0;
   slot.last_code = Errc::unavailable;
   slot.region = target.node     ? topology_->find(*target.node)->region
@@ -223,7 +229,9 @@ void Core::end_round(Instant now, uint32_t index) {
                 "region " + topology_->region(slot.region).name +
                     " has left the cluster; open the client with another region, or with any_region");
   }
-  const bool for_good = slot.last_code == Errc::version || slot.last_code == Errc::forbidden;
+  // A subscription begins again at another node instead of waiting for its own.
+  const bool for_good = slot.last_code == Errc::version || slot.last_code == Errc::forbidden ||
+                        (slot.target.node && slot.request.key.empty() && region::awaits_news(slot.request));
   if (for_good || slot.question || !(config_.wait_for_nodes || may_yet_answer(slot)))
     return fail(index, slot.last_code, last_words(slot));
   wait(now, index);
@@ -411,7 +419,13 @@ void Core::begin_attempt(Instant now, uint32_t index) {
   region::Request& request = slot.request;
   slot.state = State::sent;
   ++slot.sequence;
-  if (++slot.tries > 1) ++retries_;
+  slot.sent_at = now;
+  NodeStatistics& counted = tally_of(slot.link).counted;
+  ++counted.attempts;
+  if (++slot.tries > 1) {
+    ++retries_;
+    ++counted.retries;
+  }
   if (slot.tries == 1 && region::reads_key(request.op)) {
     slot.started = now;
     hedges_.earn();

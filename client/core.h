@@ -20,6 +20,8 @@
 //   another epoch rejects a first attempt with `behind` and its own epoch, and a new id is made under that.
 // - Other writes, after a lost link, a timeout or `unknown`: only with `retry_unknown_writes`, because a
 //   repeated SET is a new write that may overwrite a later one of somebody else. Otherwise: unknown.
+// - Waits for items and messages: never. They end as soon as their node is lost or silent, and their callers
+//   begin new ones.
 // - Reads that take longer than nearly all others: a second time, elsewhere in the region (hedges.h).
 //
 // A node that is silent while it owes answers is asked for a sign of life; one that gives none within the
@@ -37,8 +39,10 @@
 #include <vector>
 
 #include "client/hedges.h"
+#include "client/histogram.h"
 #include "client/region_watch.h"
 #include "client/routes.h"
+#include "client/statistics.h"
 #include "client/target.h"
 #include "crdt/base/bytes.h"
 #include "crdt/base/prng.h"
@@ -51,6 +55,9 @@ namespace atolldb::client {
 
 inline constexpr uint32_t kSlotBits = 20;  // of a correlation number; the rest is the slot's sequence
 inline constexpr uint32_t kSlotsMax = 1u << kSlotBits;
+
+// A pop with this value follows a wake-up, and leaves with Request::passes_holds.
+inline constexpr BytesView kPopIsWoken = "woken";
 
 struct CoreConfig {
   // These regions are preferred in this order, and the first one is the home region. If the list is empty,
@@ -130,6 +137,7 @@ class Core {
   size_t in_flight() const { return slots_.size() - free_.size() - questions_; }
   uint64_t retries() const { return retries_; }  // attempts beyond the first, since the start
   uint64_t hedges() const { return hedged_; }    // those of them that were reads waiting elsewhere
+  std::vector<NodeStatistics> statistics() const;
   bool is_away(RegionId region) const { return regions_.has_left(region); }
 
  private:
@@ -154,6 +162,7 @@ class Core {
     Instant called_at, deadline;
     Instant attempt_due;  // end of the present attempt
     Instant started;      // the first attempt left
+    Instant sent_at;      // the present attempt left
     Target target;
     region::Request request;
     Callback callback;
@@ -189,6 +198,10 @@ class Core {
     std::optional<region::Guarding> guarding;
     uint64_t stamp_ms = 0;  // the region's time at `heard_at`
     Instant heard_at;
+  };
+  struct Tally {
+    NodeStatistics counted;  // Its latencies are not filled in.
+    BasicHistogram<4> latencies = {};
   };
   struct Timer {
     Instant due;
@@ -246,6 +259,10 @@ class Core {
   void hedge(Instant now, uint32_t index);
   void upkeep(Instant now);
   Instant upkeep_due() const;
+  // ---- core_statistics.cc
+  Tally& tally_of(uint32_t link) { return tallies_[link / config_.connections_per_node]; }
+  void count_error(uint32_t link, const std::string& why);
+  void count_answer(Instant now, const Slot& slot, const region::Response& response);
   // ---- core_regions.cc: probes, and the region of each call
   void watch_regions(Instant now);
   void probe(Instant now, NodeNumber node);
@@ -292,6 +309,7 @@ class Core {
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_;
   std::vector<NodeNumber> nodes_;  // in the order in which they became known
+  std::vector<Tally> tallies_;     // in that order
   std::vector<Link> links_;        // in that order, then by lane
   std::vector<Timer> timers_;      // a heap; those whose number is not their slot's are stale
   uint64_t timer_number_ = 0;

@@ -5,6 +5,7 @@
 
 #include "client/core.h"
 #include "region/request/refusals.h"
+#include "region/request/request_library.h"
 #include "topology/places.h"
 
 namespace atolldb::client {
@@ -59,7 +60,10 @@ std::string Core::last_words(const Slot& slot) const {
 void Core::expire(uint32_t index) {
   Slot& slot = slots_[index];
   if (slot.behind) return complete(index, std::move(*slot.behind));
-  if (slot.state == State::sent) leave_open(slot);
+  if (slot.state == State::sent) {
+    leave_open(slot);
+    count_error(slot.link, "no answer in time");
+  }
   const bool rejections_only = !slot.maybe_happened && !slot.last_error.empty();
   std::string message = slot.tries == 0
                             ? "the request timed out before it could be sent to any node"
@@ -99,6 +103,7 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
     doubts_topology_ = true;
   if (response.behind) renumber_behind(*topology_, response);
   const bool last = sequence == slot.sequence;
+  if (last && slot.state == State::sent) count_answer(now, slot, response);
   if (slot.inquiry && sequence > slot.first_sequence && region::ends_inquiry(response))
     return end_inquiry(now, index, std::move(response));
   if (response.outcome == Outcome::done) {
@@ -206,12 +211,14 @@ void Core::handle_refused_frame(Instant now, LinkId link, const Response& respon
 
 // ---- silence
 
-// A repeated push would add its items twice, and a repeated pop would drop items that nobody has received.
+// A repeated push would add its items twice, and a repeated pop would drop items that nobody has received. A
+// repeated conditional write would find its own value, and report that its condition does not hold.
 bool Core::repeats_blindly(const Slot& slot) const {
   const Op op = slot.request.op;
   const bool pops = region::has_trait(op, region::op_table::kReadsFirst) && region::removes(slot.request);
-  return config_.retry_unknown_writes && !region::is_batched(op) && !pops && !region::takes_request_id(op) &&
-         op != Op::command;
+  const bool is_conditional = slot.request.condition != region::Condition::none || op == Op::set_if;
+  return config_.retry_unknown_writes && !region::runs_on_draft(op) && !pops && !is_conditional &&
+         !region::takes_request_id(op) && op != Op::command && op != Op::publish && op != Op::await_items;
 }
 
 bool Core::may_repeat(const Slot& slot) const {
@@ -230,6 +237,7 @@ void Core::leave_open(Slot& slot) {
 void Core::handle_lost(Instant now, uint32_t index, const std::string& why, Errc code) {
   Slot& slot = slots_[index];
   mark_tried(slot, node_of(LinkId{slot.link}));
+  count_error(slot.link, why);
   slot.last_code = code;
   slot.last_error = why;
   if (slot.state == State::sent) {
@@ -246,13 +254,15 @@ void Core::handle_timeout(Instant now, uint32_t index) {
     slot.attempt_due = due;
     return arm(index, due);
   }
-  // A node that waits for other regions is not slow.
-  if (slot.request.regions > 1 && slot.state == State::sent && !links_[slot.link].silent)
+  // A node that waits for other regions, for items or for messages is not slow.
+  const bool awaits_news = region::awaits_news(slot.request);
+  if ((slot.request.regions > 1 || awaits_news) && slot.state == State::sent && !links_[slot.link].silent)
     return arm(index, now + config_.attempt_timeout);
   links_[slot.link].avoid_until = now + kAvoid;
   // A guarded write also keeps waiting at a node that shows signs of life, since an inquiry would cancel it.
   const bool is_guarded = region::has_receipt_id(slot.request) && !slot.inquiry && !links_[slot.link].silent;
-  if (slot.state == State::sent && (is_guarded || !may_repeat(slot))) return arm(index, slot.deadline);
+  if (slot.state == State::sent && !awaits_news && (is_guarded || !may_repeat(slot)))
+    return arm(index, slot.deadline);
   handle_lost(now, index, describe(node_of(LinkId{slot.link})) + ": no answer in time");
 }
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/core.h"
+#include "region/request/request_library.h"
 
 namespace atolldb::client {
 namespace {
@@ -85,7 +86,8 @@ void Core::go_around(Instant now, uint32_t index) {
   routes_.forget_coordinator(node_of(LinkId{index}));
   const std::string why = describe(node_of(LinkId{index})) + ": no sign of life";
   for (uint32_t i = 0; i < slots_.size(); ++i)
-    if (slots_[i].state == State::sent && slots_[i].link == index && may_repeat(slots_[i]))
+    if (slots_[i].state == State::sent && slots_[i].link == index &&
+        (may_repeat(slots_[i]) || region::awaits_news(slots_[i].request)))
       handle_lost(now, i, why);
 }
 

@@ -14,9 +14,11 @@
 
 namespace atolldb::client {
 
-class Histogram {
+// With fewer bits, each power of two has fewer parts, and the histogram is smaller and coarser.
+template <int kBits>
+class BasicHistogram {
  public:
-  static constexpr int kPartBits = 10;
+  static constexpr int kPartBits = kBits;
   static constexpr uint64_t kMaxNs = (uint64_t{1} << 40) - 1;  // 18 minutes
 
   void record(Duration latency) {
@@ -27,7 +29,7 @@ class Histogram {
     min_ = std::min(min_, ns);
     max_ = std::max(max_, ns);
   }
-  void join(const Histogram& other) {
+  void join(const BasicHistogram& other) {
     for (size_t i = 0; i < counts_.size(); ++i) counts_[i] += other.counts_[i];
     count_ += other.count_;
     sum_ += other.sum_;
@@ -69,5 +71,7 @@ class Histogram {
   std::vector<uint64_t> counts_ = std::vector<uint64_t>(index_of(kMaxNs) + 1);
   uint64_t count_ = 0, sum_ = 0, min_ = UINT64_MAX, max_ = 0;
 };
+
+using Histogram = BasicHistogram<10>;
 
 }  // namespace atolldb::client

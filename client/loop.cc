@@ -140,6 +140,18 @@ void Loop::set_round_trips(RoundTrips round_trips) {
   wake();
 }
 
+std::vector<NodeStatistics> Loop::statistics() {
+  if (forked()) return {};
+  if (on_thread()) return core_.statistics();
+  std::future<std::vector<NodeStatistics>> answer;
+  {
+    const std::lock_guard lock(mutex_);
+    answer = inquirers_.emplace_back().get_future();
+  }
+  wake();
+  return answer.get();
+}
+
 // ---- the loop's thread
 
 void Loop::take_inbox() {
@@ -148,6 +160,8 @@ void Loop::take_inbox() {
     const std::lock_guard lock(mutex_);
     taken_.swap(inbox_);
     round_trips.swap(round_trips_);
+    for (auto& inquirer : inquirers_) inquirer.set_value(core_.statistics());
+    inquirers_.clear();
   }
   if (!round_trips.empty()) core_.set_round_trips(now_, round_trips);
   for (Submission& one : taken_)

@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <functional>
+#include <future>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -33,6 +34,8 @@ class Loop final : private Links::Handler {
   bool on_thread() const { return std::this_thread::get_id() == thread_.get_id(); }
   // As the client was opened with it.
   const topology::Topology& topology() const { return topology_; }
+  // Waits for the loop's thread, so that counting needs no lock.
+  std::vector<NodeStatistics> statistics();
   uint64_t retries() const { return retries_.load(std::memory_order_relaxed); }
   uint64_t hedges() const { return hedges_.load(std::memory_order_relaxed); }
 
@@ -72,8 +75,10 @@ class Loop final : private Links::Handler {
 
   // Any thread.
   std::mutex mutex_;
-  std::vector<Submission> inbox_;       // guarded by mutex_
-  RoundTrips round_trips_;              // guarded by mutex_; news for the core
+  std::vector<Submission> inbox_;  // guarded by mutex_
+  RoundTrips round_trips_;         // guarded by mutex_; news for the core
+  std::vector<std::promise<std::vector<NodeStatistics>>>
+      inquirers_;                       // guarded by mutex_; one for each thread
   std::atomic<uint32_t> in_flight_{0};  // taken and not called back
   std::atomic<bool> idle_{false};       // the thread waits, or is about to
   std::atomic<bool> stopping_{false};

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/calls.h"
+#include "crdt/causality/hlc.h"
 
 namespace atolldb::client::calls {
 
@@ -38,6 +39,14 @@ Call<T> in_pages(Call<T> call) {
   call.paged = true;
   return call;
 }
+
+// A TTL of 0 or less yields an expiry time in the past.
+inline region::Expiry expiry_in(std::chrono::milliseconds lives) {
+  if (lives.count() <= 0) return {region::Expiry::Kind::at, 1};
+  return {region::Expiry::Kind::in, std::min(static_cast<uint64_t>(lives.count()), crdt::kDeadlineMax)};
+}
+
+inline void take_whether(region::Response& response, bool& any) { any = response.number > 0; }
 
 inline void take_nothing(region::Response&, Unit&) {}
 

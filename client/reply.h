@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "crdt/base/bytes.h"
@@ -42,6 +43,36 @@ struct ScoredMember {
   Bytes member;
   double score = 0;
   friend bool operator==(const ScoredMember&, const ScoredMember&) = default;
+};
+
+struct PoppedItem {
+  Bytes key, item;
+  friend bool operator==(const PoppedItem&, const PoppedItem&) = default;
+};
+
+struct PoppedMember {
+  Bytes key;
+  ScoredMember member;
+  friend bool operator==(const PoppedMember&, const PoppedMember&) = default;
+};
+
+struct StreamEntry {
+  Bytes id;
+  std::vector<std::pair<Bytes, Bytes>> fields = {};  // field, value
+  friend bool operator==(const StreamEntry&, const StreamEntry&) = default;
+};
+using StreamEntries = std::vector<StreamEntry>;
+
+struct TypedKey {
+  Bytes key;
+  std::string type;  // "string", "set", "map", "zset", "list" or "stream"
+};
+
+// A page may be empty although further pages follow.
+template <typename T>
+struct ScanPage {
+  std::vector<T> items;
+  Bytes next;  // The next page begins here. This is empty after the last page.
 };
 
 struct Life {

@@ -52,6 +52,7 @@ class Session final : public Caller {
   Status join(BytesView token);
 
  private:
+  friend struct Internals;
   bool submit(region::Request&& request, Callback callback) override;
   void check_may_wait() const override;
   void end();

@@ -260,6 +260,7 @@ bool EventLoop::take(Now& now, Links& links, Inbox& inbox, Duration time) {
   for (const auto& change : inbox.changes)
     if (!change.refused) {
       parts_.engine.handle_link(now, change.peer, change.up);
+      parts_.resp.note_possible_message_loss();
     } else if (!worked_) {  // A node that has left the cluster already knows why it is refused.
       // Between regions a proxy may have ended the handshake, so the inquiry has to confirm the refusal.
       if (parts_.ring.has(change.peer)) parts_.engine.handle_refused(now, change.peer);
@@ -340,7 +341,8 @@ void EventLoop::hand_over(Now now, Queue& queue) {
 }
 
 void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
-  accepted.request.correlation = http::Meter::mark(accepted.request.op, now.monotonic);
+  accepted.request.correlation =
+      http::Meter::mark(awaits_news(accepted.request) ? Op::await_items : accepted.request.op, now.monotonic);
   if (!accepted.request.token.empty() && !RespServer::is_own(accepted.client)) {
     auto seen = parts_.tokens.open(std::exchange(accepted.request.token, {}));
     if (!seen) return refuse(accepted.client, accepted.request.correlation, seen.error(), now.monotonic);
@@ -348,6 +350,11 @@ void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
     accepted.request.session = true;
   }
   const uint64_t correlation = accepted.request.correlation;
+  if (accepted.request.op == Op::await_items && !accepted.request.by_user) {
+    const uint64_t connection = server_of(accepted.client).connection_of(accepted.client);
+    if (const Status adopted = gate_.adopt_wait(accepted, connection, now.wall_ms); !adopted)
+      return refuse(accepted.client, correlation, adopted.error(), now.monotonic);
+  }
   auto admitted = gate_.admit(now.monotonic, accepted);
   if (!admitted) return refuse(accepted.client, correlation, admitted.error(), now.monotonic);
   if (!RespServer::is_own(accepted.client)) slow_.begin(accepted, now.monotonic);
@@ -411,6 +418,7 @@ void EventLoop::carry_out(Now now) {
   if (refuses_clients_ && !has_refused)
     parts_.resp.dismiss_subscribers("this node is less protected than its cluster");
   for (const pubsub::Message& message : output.messages) parts_.resp.deliver(message);
+  if (output.has_missed_messages) parts_.resp.note_possible_message_loss();
   for (auto& reply : output.replies) answer(std::move(reply), answered);
   for (auto& forwarded : output.transactions) parts_.resp.commit_forwarded(std::move(forwarded));
   slow_.end_output();

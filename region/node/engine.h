@@ -57,6 +57,7 @@ struct Output {
   std::vector<PeerFrame> frames;
   std::vector<ClientReply> replies;
   std::vector<pubsub::Message> messages;  // for this node's subscribers, in order
+  bool has_missed_messages = false;       // Messages from another node were lost on their way.
   // The Redis port has to answer each of these once, with Engine::handle_port_reply().
   std::vector<region::ForwardedTransaction> transactions;
   // Holds the new topology, if any, which Host::keep_file has stored. If that topology removes this node, the

@@ -16,6 +16,7 @@ request_lib = static_library('request',
   'value_condition.cc',
   'write_checks.cc',
   '../services/feed/changes.cc',
+  '../services/feed/partition_reader.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [pch['base'], crdt_dep])

@@ -109,7 +109,8 @@ class Installed(unittest.TestCase):
         names = [line.split(" ", 2)[2] for line in run("nm", "-DC", "--defined-only", self.shared).stdout.splitlines()]
         self.assertTrue(any(name.startswith("atolldb::client::Client::open(") for name in names))
         for name in names:
-            self.assertRegex(name, r"(atolldb::(client::(Caller|Client|Session|calls)|topology::\w+)::|"
+            self.assertRegex(name, r"(atolldb::client::(Caller|Client|Feed|Session|Subscription|Transaction|calls)::|"
+                                   r"atolldb::topology::\w+::|"
                                    r"(typeinfo|typeinfo name|vtable) for atolldb::client::|"
                                    r"atolldb::(topology::(load|parse)|region::(join|\w*token\w*)\b)|ATOLL_0)")
 

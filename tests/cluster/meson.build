@@ -342,6 +342,14 @@ test('cluster watch', python, args: [files('watch_test.py')], env: {'ATOLL': ato
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 300)
 
 library_ordered = executable('library_ordered', 'library_ordered.cc', dependencies: [client_dep, unoptimized_dep])
+library_calls = executable('library_calls', 'library_calls.cc', dependencies: [client_dep, unoptimized_dep])
+foreach name, suite : {'Calls': 'cluster', 'Shop': 'cluster', 'OlderNodes': 'long'}
+  test('cluster library calls ' + name, python, args: [files('library_calls_test.py'), name],
+    env: {'ATOLL': atoll_exe.full_path(), 'LIBRARY_CALLS': library_calls.full_path(),
+          'ATOLL_RELEASE_DIR': meson.project_build_root()},
+    depends: [atoll_exe, atolld_exe, library_calls, atoll_libraries.get_shared_lib(), atoll_libraries.get_static_lib()],
+    suite: suite, timeout: 1800)
+endforeach
 # The class Upgrade builds the last release, as the upgrade test does.
 foreach name, suite : {'Doors': 'cluster', 'Crossed': 'long', 'Upgrade': 'long'}
   test('cluster ordered types ' + name, python, args: [files('ordered_types_test.py'), name],

@@ -33,7 +33,7 @@ LAYERS = {
                     "region/rdb", "topology/sentinel_map.h", "topology/slot_map.h"],
     "region/script": ["crdt/base", "region/request", "region/services", "region/resp"],
     "region/http": ["crdt/base", "topology", "region/request", "region/services"],
-    "client": FORMS,
+    "client": [*FORMS, "region/services/feed/changes.h", "region/services/feed/partition_reader.h"],
     "wan/io": ["crdt/base", "topology"],
     "region/io": DAEMON,
     "tools": [*DAEMON, "region/io", "client"],

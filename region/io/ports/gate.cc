@@ -1,11 +1,15 @@
 #include "region/io/ports/gate.h"
 
+#include <algorithm>
+
 #include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
 #include "region/request/arguments.h"
 #include "region/request/node_report.h"
+#include "region/request/request_library.h"
+#include "region/request/request_list.h"
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/operation_rules.h"
 #include "region/services/diagnosis/races.h"
@@ -113,6 +117,32 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   if (admitted && !access_->is_open() && (has_trait(op, op_table::kListsKeys) || returns_status(op)))
     lists_[accepted.client.route] = {accepted.who, op};
   return admitted;
+}
+
+// The client's Wait has an id of its own choice, and the time for which it has waited so far. A woken client
+// holds up the other consumers of its key for a moment, so it needs the right to take the items.
+Status Gate::adopt_wait(ClientServer::Accepted& accepted, uint64_t connection, uint64_t wall_ms) const {
+  constexpr uint64_t kOfLibrary = uint64_t{1} << 63, kIdBits = 30;
+  Request& request = accepted.request;
+  std::optional<Wait> wait = Wait::decode(request.value);
+  const size_t step = wait && wait->kind == Wait::For::stream ? 2 : 1;
+  if (!wait || wait->kind > Wait::For::stream || request.args.empty() || request.args.size() % step != 0)
+    return {Errc::invalid, "a wait names lists, sorted sets, or streams with their readers"};
+  for (size_t i = 0; i < request.args.size(); i += step) {
+    const KeyView key(request.args[i], request.key.database());
+    const bool only_reads = step == 2 && request.args[i + 1].starts_with(kPlainReader);
+    if (key.size() == 0 || key.size() > kKeyBytesMax ||
+        (step == 2 && !only_reads && !request.args[i + 1].starts_with(kGroupReader)))
+      return {Errc::invalid, "a wait has a malformed key or reader"};
+    if (!access_->may(accepted.who, only_reads ? Need::read : Need::write, key))
+      return {Errc::forbidden, kNoRightToKey};
+  }
+  wait->connection = kOfLibrary | connection << kIdBits | wait->connection % (uint64_t{1} << kIdBits);
+  wait->since_us = wall_ms * 1000 - std::min(wait->since_us, wall_ms * 1000);
+  request.value = wait->encode();
+  arg::TimeoutMs::set(request, std::clamp<int64_t>(arg::TimeoutMs::of(request), 1, kLibraryWaitMsMax));
+  request.by_user = true;
+  return ok();
 }
 
 void Gate::record_in(audit::Trail& trail, SenderOf sender_of) {

@@ -26,6 +26,9 @@ class Gate {
   void name_senders_in(uint64_t databases) { flushable_databases_ = databases; }
   // Errc::forbidden: the request is to be answered so.
   Result<Admitted> admit(Instant now, ClientServer::Accepted& accepted);
+  // Checks a C++ client's Op::await_items, and makes it a wait like those of the Redis port. `connection` is
+  // from ClientServer::connection_of().
+  Status adopt_wait(ClientServer::Accepted& accepted, uint64_t connection, uint64_t wall_ms) const;
   // Of every answer, before a door has it.
   void answered(const node::ClientId& to, Response& response);
 

@@ -84,6 +84,7 @@ void RespServer::end(Peer& peer, const std::string& why) {
 
 // Closes the socket. The Peer object stays until the connection has finished its commands.
 void RespServer::close(Peer& peer) {
+  if (peer.polled) end_polls(peer);
   if (peer.is_open()) {
     peers_.close_socket(peer);
     peer.watched = 0;

@@ -44,6 +44,14 @@ struct RespPeer {
     bool is_in_session = false, writes = false;
   };
 
+  // The subscription of a C++ client (resp_polls.cc).
+  struct Polled {
+    std::pair<uint32_t, uint64_t> name;  // the user, and the id that the client has chosen
+    std::optional<Bytes> route;          // This is set while a poll waits for its reply.
+    uint64_t correlation = 0, sequence = 0;
+    bool may_have_missed = false;
+  };
+
   RespPeer(int f, const Name& n, resp::Connection&& c) : fd(f), name(n), connection(std::move(c)) {}
   ~RespPeer() {
     if (is_open()) ::close(fd);
@@ -90,6 +98,7 @@ struct RespPeer {
   Instant bulk_until{INT64_MIN};           // Until then, the connection counts as a bulk load (rule 77).
   std::optional<Slowed::iterator> slowed;  // its entry in RespServer::slowed_
   std::unique_ptr<Relayed> relayed;        // Such a connection never had a socket.
+  std::unique_ptr<Polled> polled;          // Neither had such a connection.
 };
 
 // The table of connections, by number. A connection stays here after its socket is closed, until its work is

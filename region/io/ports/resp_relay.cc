@@ -76,13 +76,14 @@ void move_error_to_outcome(Response& response, bool has_run) {
 }  // namespace
 
 Status RespServer::relay(const ClientServer::Accepted& accepted, Instant now) {
+  set_now(std::max(now, now_));
+  if (const auto poll = SubscriptionPoll::of(accepted.request)) return take_poll(accepted, *poll);
   if (draining_) return {Errc::unavailable, "this node is stopping; use another one"};
   // The other half of the table remains for Redis clients that have left.
   if (peers_.closed_count() > limits_.connections_max / 2) return {Errc::busy, resp::kNoRoomForCommands};
   const Request& request = accepted.request;
   const std::vector<BytesView> words(request.args.begin(), request.args.end());
   if (Status fit = check_relayed(words, limits_.connection.parser); !fit) return fit;
-  set_now(std::max(now, now_));
   const slow::Port port = HttpServer::is_own(accepted.client) ? slow::Port::http : slow::Port::client;
   Peer& peer = peers_.add(-1, [&](const Name&) {
     return resp::Connection(0, {.peer = accepted.from, .port = port}, node_, random_, limits_.connection);

@@ -272,6 +272,10 @@ void RespServer::write() {
       drop_output(*peer);
       continue;
     }
+    if (peer->polled) {
+      write_polled(*peer);
+      continue;
+    }
     for (Bytes& buffer : withholds_replies(*peer) ? std::vector<Bytes>() : peer->connection.take_output()) {
       if (peer->tls) {
         peer->tls->write(buffer);
@@ -362,7 +366,10 @@ void RespServer::tick(Instant now) {
         peer->asked.begin() + static_cast<ptrdiff_t>(peer->handed), peer->asked.end(),
         [](const resp::Asked& one) { return SettleActionArg::of(one.request) == SettleAction::renew; });
     took(*peer);
-    if (peer->is_open()) look_after(*peer);
+    if (peer->is_open())
+      look_after(*peer);
+    else if (peer->polled)
+      look_after_polled(*peer);
   }
 }
 

@@ -17,6 +17,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -32,6 +33,7 @@
 #include "region/io/ports/client_server.h"
 #include "region/io/ports/resp_log.h"
 #include "region/io/ports/resp_shares.h"
+#include "region/request/request_library.h"
 #include "region/resp/connection/connection.h"
 #include "region/resp/transactions/shared_commits.h"
 
@@ -98,6 +100,8 @@ class RespServer {
   }
   // Gives the message to its subscribers, and disconnects subscribers that have too many unread messages.
   void deliver(const pubsub::Message& message) { deliver(message, *node_.subscriptions); }
+  // Tells the subscriptions of C++ clients that messages from other nodes may not have arrived.
+  void note_possible_message_loss();
   // Sends the waiting output, and begins the next round of requests.
   void flush(Instant now);
   // Resumes connections whose wait for a rate limit is over. Once a second, it also ends stalled connections.
@@ -178,6 +182,15 @@ class RespServer {
   // -- resp_relay.cc
   void end_relay(Peer& peer);
 
+  // -- resp_polls.cc
+  Status take_poll(const ClientServer::Accepted& accepted, const SubscriptionPoll& poll);
+  Status open_polled(const ClientServer::Accepted& accepted, const SubscriptionPoll& poll);
+  void hold_poll(Peer& peer, const ClientServer::Accepted& accepted, const SubscriptionPoll& poll);
+  void reply_to_poll(Peer::Polled& polled, Response&& response);
+  void write_polled(Peer& peer);
+  void look_after_polled(Peer& peer);
+  void end_polls(Peer& peer);
+
   // -- resp_subscribers.cc
   void deliver(const pubsub::Message& message, const pubsub::Subscriptions& subscriptions);
 
@@ -221,6 +234,7 @@ class RespServer {
   RespTurns turns_;
   RespInputBudget input_;
   Peer::Slowed slowed_;
+  std::map<std::pair<uint32_t, uint64_t>, Name> polled_;  // by Peer::Polled::name
   std::vector<node::ClientReply> relayed_replies_;
   std::vector<std::pair<ReplyTo, Response>> forwarded_replies_;
   std::vector<uint32_t> to_write_, writing_;  // connection ids: queued for write(), and being written by it

@@ -8,6 +8,7 @@
 #include "region/request/limit_errors.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
+#include "region/request/request_library.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/protocol/script_digest.h"
@@ -31,6 +32,19 @@ bool is_within(const KeyScope& scope, const Command& command, std::span<const By
 Error malformed_transaction(const std::string& found) {
   return {Errc::invalid,
           "found " + found + " in a transaction, expected commands on its key; nothing was done"};
+}
+
+// Returns the error of an encoded request, unless Redis would have that error too (refusal_check.h).
+std::optional<Error> refusal_of_encoded(const region::Request& request, const region::Response& response) {
+  using enum Errc;
+  if (response.outcome == region::Outcome::done) {
+    const auto code = region::runs_script(request.op) ? region::refusal_of_script(response) : std::nullopt;
+    if (!code || !response.value.starts_with('-')) return std::nullopt;
+    return Error{*code, response.value.substr(1, response.value.find('\r') - 1)};
+  }
+  const Errc code = response.code;
+  if (code == invalid || code == wrong_type || code == not_found || code == overflow) return std::nullopt;
+  return Error{code == unavailable ? version : code, response.message};  // See fail_if_refused().
 }
 }  // namespace
 
@@ -221,6 +235,8 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
 }
 
 void KeyCommands::end_encoded(region::Response&& response) {
+  if (region::DiscardsOnRefusal::of(*transaction_))
+    failure_ = refusal_of_encoded(asked_.front().request, response);
   // The remaining TTL would change the digest. Only version 0.4 uses digests, and never keeps a draft open.
   const bool has_digest =
       !expected_digest_.empty() || (is_uncommitted_ && !region::stays_open(*transaction_));

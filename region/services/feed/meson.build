@@ -1,7 +1,6 @@
-# What the readers of the change feed share. changes.cc belongs to region/request's library.
+# What the readers of the change feed share. changes.cc and partition_reader.cc belong to region/request's library.
 feed_sources = files(
   'cut_rounds.cc',
   'events.cc',
-  'partition_reader.cc',
   'piece_json.cc',
 )
