@@ -7,10 +7,10 @@ void Caller::Open::add() {
   ++added_;
 }
 
+// Waking the batch's thread for each reply would cost more than the reply itself.
 void Caller::Open::end() {
   const std::lock_guard lock(mutex_);
-  ++ended_;
-  changed_.notify_one();
+  if (added_ - ++ended_ <= 1) changed_.notify_one();
 }
 
 size_t Caller::Open::ended() {
@@ -18,10 +18,11 @@ size_t Caller::Open::ended() {
   return ended_;
 }
 
+// Only a batch beyond the client's limit waits here, and looks for itself whether a call has ended.
 bool Caller::Open::wait_past(size_t ended) {
   std::unique_lock lock(mutex_);
   if (ended_ == ended && added_ == ended_ + 1) return false;
-  changed_.wait(lock, [&] { return ended_ != ended; });
+  while (ended_ == ended) changed_.wait_for(lock, std::chrono::milliseconds(1));
   return true;
 }
 

@@ -217,8 +217,8 @@ Call<ScanPage<ScoredMember>> zscan(BytesView key, BytesView from = {});
 
 // ---- scripts and messages
 // Runs a Lua script exactly once, on the group of the first key. An error that the script raises rejects the
-// call, and becomes its message. So does an error that the script returns, unless the script may have written.
-// That error becomes the value. The script cannot publish.
+// call, and becomes its message. So does an error that the script returns, unless the script may have
+// written. That error becomes the value. The script cannot publish.
 Call<RedisValue> eval(BytesView source, const std::vector<Bytes>& keys, std::vector<Bytes> arguments = {});
 // Returns the number of subscribers. If the node that was asked fails, the outcome is unknown.
 Call<int64_t> publish(BytesView channel, BytesView message);

@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -76,6 +77,9 @@ class Client final : public Caller {
   [[nodiscard]] bool send(region::Request&& request, Callback callback);
   region::Response call(region::Request&& request, const Target& target);
   region::Response call(region::Request&& request);
+
+  // Works like mget(), and is much cheaper for many keys, but does not count the siblings.
+  std::vector<Reply<std::optional<Bytes>>> get_values(const std::vector<Bytes>& keys);
 
   RegionId region() const;       // the home region when the client was opened
   uint64_t retries() const;      // attempts beyond the first of each request

@@ -39,6 +39,9 @@ class Loop final : private Links::Handler {
   uint64_t retries() const { return retries_.load(std::memory_order_relaxed); }
   uint64_t hedges() const { return hedges_.load(std::memory_order_relaxed); }
 
+  // A node has refused Op::get_many, which needs the right to read every key.
+  std::atomic<bool> refuses_shared_reads{false};
+
  private:
   struct Submission {
     region::Request request;

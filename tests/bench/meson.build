@@ -28,6 +28,9 @@ executable('returned_bench', 'returned_bench.cc',
 executable('hedge_bench', 'hedge_bench.cc',
   include_directories: root_inc,
   dependencies: [client_dep, command_line_dep])
+executable('library_bench', 'library_bench.cc',
+  include_directories: root_inc,
+  dependencies: [client_dep, command_line_dep, dependency('hiredis')])
 executable('availability_load', 'availability_load.cc',
   include_directories: root_inc,
   dependencies: [client_dep, command_line_dep])

@@ -275,6 +275,21 @@ void use_feed(Client& client) {
   check(!Feed::open(client, {.prefix = "other"}, position) && !Feed::open(client, options, position + "x"));
 }
 
+// The nodes decline the large value, and the key of another type.
+void use_shared_reads(Client& client) {
+  calls::Fields values{{"large", Bytes(5000, 'x')}};
+  for (int i = 0; i < 2100; ++i) values.emplace_back("shared:" + std::to_string(i), std::to_string(i));
+  for (const auto& reply : client.mset(values)) done(reply);
+  Words keys{"set", "absent"};
+  for (const auto& [key, value] : values) keys.push_back(key);
+  const uint64_t before = attempts_of(client);
+  const auto replies = client.get_values(keys);
+  check(attempts_of(client) - before < keys.size(), "no read was shared");
+  rejects(replies[0], Errc::wrong_type, "");
+  check(!done(replies[1]));
+  for (size_t i = 0; i < values.size(); ++i) check(done(replies[i + 2]) == values[i].second);
+}
+
 void use_all(Client& client) {
   use_conditions_and_scripts(client);
   use_scans_and_streams(client);
@@ -282,6 +297,7 @@ void use_all(Client& client) {
   use_waits(client);
   use_subscriptions(client);
   use_feed(client);
+  use_shared_reads(client);
   for (const NodeStatistics& node : client.statistics())
     check(node.attempts > 0 && node.latency_p50 > 0ns && node.latency_p50 <= node.latency_max, node.name);
 }
@@ -303,12 +319,15 @@ void use_rights(Client& client) {
   sneaky.add(calls::set("own:{t}", "1"));
   sneaky.add(calls::redis({"GET", "secret:{t}"}));
   rejects(sneaky.commit(), Errc::forbidden, "");
-  check(!done(client.get("own:{t}")).value);
+  const auto values = client.get_values({"own:{t}", "secret"});
+  check(!done(values[0]));
+  rejects(values[1], Errc::forbidden, "");
 }
 
 void use_older_nodes(Client& client) {
   use_conditions_and_scripts(client);
   use_scans_and_streams(client);
+  use_shared_reads(client);
   Transaction one(client);
   done(one.watch("n"));
   const auto sum = one.add(calls::add("n", 1));

@@ -13,7 +13,7 @@ namespace {
 constexpr int64_t kWaitMsMax = int64_t{100} * 365 * 24 * 3'600'000;
 }  // namespace
 
-// The Redis port has checked the user's rights to the keys, which no other port does for these operations.
+// The Redis port or Gate::adopt_wait() has checked the user's rights to the keys, and has set `by_user`.
 std::optional<Wait> Waiters::wait_or_refuse(const ReplyTo& to, const Request& request) const {
   const std::optional<Wait> wait = request.by_user ? Wait::decode(request.value) : std::nullopt;
   if (!wait) reject(node_, work_, to, Errc::invalid, "only clients of the Redis port can wait for items");
