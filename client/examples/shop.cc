@@ -28,9 +28,9 @@ constexpr const char* kShipped =
     "shipped";  // This is a set of orders, and the channel that reports its size.
 
 template <typename T>
-T must(Reply<T> reply) {
-  if (reply.done()) return std::move(reply.value);
-  std::cerr << "shop: " << (reply.unknown() ? "unknown outcome: " : "") << reply.message << std::endl;
+T must(const Reply<T>& reply) {
+  if (reply.done()) return reply.value;
+  std::cerr << "shop: " << (reply.unknown() ? "unknown outcome: " : "") << reply.message << "\n";
   std::_Exit(1);
 }
 
@@ -71,10 +71,10 @@ void pack(const std::stop_token& closing, Client& client) {
 void show(const std::stop_token& closing, Client& client, Subscription& news) {
   while (!closing.stop_requested()) {
     const Delivery next = must(news.next(200ms));
-    if (next.kind == Delivery::Kind::message) std::cout << "shipped " << next.payload << std::endl;
+    if (next.kind == Delivery::Kind::message) std::cout << "shipped " << next.payload << "\n" << std::flush;
     if (next.kind == Delivery::Kind::gap)
-      std::cout << "reloaded " << must(client.scard(kShipped)) << " after a gap: " << next.reason
-                << std::endl;
+      std::cout << "reloaded " << must(client.scard(kShipped)) << " after a gap: " << next.reason << "\n"
+                << std::flush;
   }
 }
 

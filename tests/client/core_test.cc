@@ -202,6 +202,42 @@ TEST_CASE("client core: set repeated because the caller wants it, the last attem
   CHECK(w.last().outcome == Outcome::done);
 }
 
+TEST_CASE("client core: retry_unknown_writes, nothing is repeated that must not happen twice", "[client]") {
+  World w(1, {.retry_unknown_writes = true});
+  w.guarding = region::Guarding::nothing;
+  Request request = set();
+  SECTION("a condition") { request.condition = region::Condition::absent; }
+  SECTION("a comparison") { request.op = Op::set_if; }
+  SECTION("a script") { request.op = Op::script; }
+  SECTION("a transaction") { request.op = Op::transaction; }
+  SECTION("a message") { request.op = Op::publish; }
+  w.submit(request);
+  w.lose(w.next_sent().link);
+  CHECK(w.sent.empty());
+  CHECK(w.last().outcome == Outcome::unknown);
+}
+
+TEST_CASE("client core: a wait for items, it lasts until its node falls silent", "[client]") {
+  World w;
+  w.submit({.op = Op::await_items, .key = Key("k"), .deadline_ms = 60'000});
+  const auto wait = w.next_sent();
+  for (int tenths = 0; tenths < 30; ++tenths) {
+    w.pass(Duration::millis(100));
+    for (const auto& sign : std::exchange(w.signs, {})) w.answer(sign, done());
+  }
+  CHECK_FALSE(w.answers.back().has_value());
+  w.pass(Duration::millis(500));
+  CHECK(w.last().outcome == Outcome::unknown);
+  for (const NodeStatistics& node : w.core.statistics())
+    CHECK(node.errors == (node.node == wait.node ? 1 : 0));
+}
+
+TEST_CASE("client core: a woken pop, it passes the requests that wait for it", "[client]") {
+  World w;
+  w.submit({.op = Op::lpop, .key = Key("k"), .value = Bytes(kPopIsWoken)});
+  CHECK(w.next_sent().request.passes_holds);
+}
+
 TEST_CASE("client core: busy, asked again with growing pauses until the deadline", "[client]") {
   World w;
   Request request = set();

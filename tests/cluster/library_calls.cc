@@ -32,9 +32,9 @@ void check(bool holds, const std::string& detail = {}, Where where = Where::curr
 }
 
 template <typename T>
-T done(Reply<T> reply, Where where = Where::current()) {
+T done(const Reply<T>& reply, Where where = Where::current()) {
   check(reply.done(), reply.message, where);
-  return std::move(reply.value);
+  return reply.value;
 }
 
 template <typename T>
@@ -342,8 +342,8 @@ void use_older_nodes(Client& client) {
 void await_gap(Client& client) {
   Subscription news = opened(Subscription::open(client, {.channels = {"news"}}));
   while (done(news.next(200ms)).kind == Delivery::Kind::gap) continue;
-  std::cout << "subscribed" << std::endl;
-  std::cout << done(news.next(60s)).reason << std::endl;
+  std::cout << "subscribed\n" << std::flush;
+  std::cout << done(news.next(60s)).reason << "\n";
 }
 
 }  // namespace
