@@ -95,6 +95,7 @@ void FileInquiry::ask_given_up(Instant now) {
 
 std::vector<std::string> FileInquiry::regions_apart() const {
   std::vector<std::string> names;
+  names.reserve(apart_.size());
   for (const auto& [name, answered] : apart_) names.push_back(name);
   return names;
 }

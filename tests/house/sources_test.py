@@ -23,7 +23,7 @@ def compile_alone(root: str, source: str) -> list[str]:
 
 
 def check(root: str) -> list[str]:
-    # The examples include the installed headers, and tests/client/installed_test.py compiles each of them.
+    # The examples include the installed headers, and the tests that run them compile them.
     sources = [path for path in headers_test.files_to_read(root, ".cc") if not path.startswith("client/examples/")]
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         return sum(pool.map(lambda source: compile_alone(root, source), sources), [])

@@ -21,17 +21,21 @@ TIDY = "clang-tidy-22"
 FLAGS = headers_test.SOURCE_FLAGS + ["-w"]  # The build reports the warnings.
 FINDING = re.compile(r"^(\S+:\d+):\d+: (?:warning|error): (.*?)(?:,-warnings-as-errors)?(\]?)$", re.M)
 NOT_COMPILED = "clang-diagnostic-error"
+EXAMPLES = "client/examples/"  # They include the headers as they are installed, so each is read alone.
 
 
 def read_together(root: str, paths: list[str], new: list[str]) -> list[str]:
     """What clang-tidy finds in the files `new` when it reads `paths` and what they include."""
     # Names in the filter are ends of paths.
     only = json.dumps([{"name": os.path.join(root, path)} for path in new])
-    with tempfile.NamedTemporaryFile("w", suffix=".cc") as unit:
+    with tempfile.NamedTemporaryFile("w", suffix=".cc") as unit, tempfile.TemporaryDirectory() as installed:
+        if paths[0].startswith(EXAMPLES):
+            subprocess.run([sys.executable, os.path.join(root, "client/install_headers.py"), root,
+                            os.path.join(installed, "atoll")], check=True)
         unit.writelines('#include "{}"\n'.format(path) for path in paths)
         unit.flush()
         command = [TIDY, "--quiet", "--config-file=" + os.path.join(root, ".clang-tidy"), "--header-filter=.*",
-                   "--line-filter=" + only, unit.name, "--", "-I", root]
+                   "--line-filter=" + only, unit.name, "--", "-I", root, "-isystem", installed]
         done = subprocess.run(command + FLAGS, capture_output=True, text=True, check=False)
     findings = ["{}: {}{}".format(os.path.relpath(place, root), text, end)
                 for place, text, end in FINDING.findall(done.stdout)]
@@ -53,7 +57,8 @@ def by_layer(paths: list[str]) -> list[list[str]]:
     groups: dict[str, list[str]] = {}
     for path in paths:
         parts = path.split("/")
-        groups.setdefault("/".join(parts[:2] if parts[0] in ("region", "tests") else parts[:1]), []).append(path)
+        layer = "/".join(parts[:2] if parts[0] in ("region", "tests") else parts[:1])
+        groups.setdefault(path if path.startswith(EXAMPLES) else layer, []).append(path)
     return sorted(groups.values(), key=len, reverse=True)
 
 
