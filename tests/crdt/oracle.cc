@@ -164,6 +164,9 @@ OracleRead Oracle::read(const Facts& facts, const std::string& key) const {
   for (const auto& [field, all] : fields(facts, key)) {
     out.type = OracleRead::map;
     unite(out.shown, shown(all).first);
+    for (const Dot& winner : shown({.bases = all.bases}).first)
+      for (const Dot& d : all.bases)
+        if (ops.at(d).value == ops.at(winner).value && !is_number(ops.at(d).value)) out.shown.insert(d);
   }
   return out;
 }

@@ -238,7 +238,7 @@ TEST_CASE("conflict index: a key whose update has been committed is no longer wa
   CHECK(at.partition.conflicts.is_watched("in flight"));
 }
 
-TEST_CASE("conflict index: an older program has listed equal strings, the upgrade drops that entry",
+TEST_CASE("conflict index: an older program has listed equal values, the upgrade drops that entry",
           "[region]") {
   atolldb::testing::CoordinatorRig at;
   at.enter(at.dot, "k");
@@ -249,7 +249,8 @@ TEST_CASE("conflict index: an older program has listed equal strings, the upgrad
   entry += static_cast<char>(place.tag) + Bytes(place.id.size(), '\0') + "k";
   append_big_endian(start, 1);
   storage::Batch batch;
-  batch.meta.push_back({of_index, start + '\2'});
+  const bool has_mask = GENERATE(false, true);
+  batch.meta.push_back({of_index, start + (has_mask ? Bytes("\0\0\3", 3) : Bytes("\2"))});
   batch.meta.push_back({entry, Bytes()});
   at.node.journal.commit(std::move(batch));
   at.partition.conflicts.restore(1);

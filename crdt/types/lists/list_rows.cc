@@ -66,7 +66,8 @@ Part remove_item(const KeyState& key, const RowName& name, const Row& row, const
                  std::vector<Part>& journal) {
   const Live* shown = key.type() == Type::list ? register_of(row).winner : nullptr;
   for (const Live& l : row.live)
-    if (&l != shown) journal.push_back(journal_part(dot, kType.record(row, l)));
+    if (shown == nullptr || l.value != shown->value)
+      journal.push_back(journal_part(dot, kType.record(row, l)));
   return key.seen_item(name, row);
 }
 

@@ -41,13 +41,15 @@ class ListType final : public PlacedItems {
 
   // -- Conflicts
 
-  bool in_conflict(const Row& item) const override { return item.live.size() > 1; }
+  bool in_conflict(const Row& item) const override {
+    return std::ranges::any_of(item.live, [&](const Live& l) { return l.value != item.live.front().value; });
+  }
 
   std::vector<Conflict> list_conflicts(const Row& item) const override {
     std::vector<Conflict> out;
     const Register shown = register_of(item);
     for (const Live& l : item.live)
-      if (!shown.shows(l)) add_open_conflict(shown, record(item, l), out);
+      if (l.value != shown.winner->value) add_open_conflict(shown, record(item, l), out);
     return out;
   }
 

@@ -12,6 +12,11 @@ Status check_fields(const std::vector<BytesView>& names, RowTag tag) {
   return check_items(tag == RowTag::field ? "a field's name" : "a member", names);
 }
 
+bool is_shown(const Register& shown, const Live& l) {
+  return shown.shows(l) || (!l.is_total() && shown.winner != nullptr && l.value == shown.winner->value &&
+                            !Decimal::parse(l.value));
+}
+
 JournalRecord field_record(RowTag tag, const Live& l, const std::vector<Live>& live, const Bytes& field) {
   JournalRecord out = record_of(l, live);
   out.row = tag;
@@ -38,7 +43,7 @@ Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool
   const Register shown = register_of(row);
   for (const Live& l : row.live) {
     if (l.is_total()) join_baseline(part.baselines, l.dot.actor, {l.dot.counter, l.sum});
-    if (!map_shown || !shown.shows(l)) journal.push_back(field_journal_part(dot, name.tag, l, row));
+    if (!map_shown || !is_shown(shown, l)) journal.push_back(field_journal_part(dot, name.tag, l, row));
   }
   if (name.tag != RowTag::scored) return part;
   // A score can arrive before the increments that it includes, which must go with it.

@@ -1,5 +1,5 @@
 #pragma once
-// Declares the parts that overwrite one field of a map. Only the files of this folder include this header.
+// Declares the parts that overwrite one field of a map. Only crdt/types includes this header.
 
 #include <vector>
 
@@ -25,5 +25,9 @@ uint64_t own_deadline(const Row& row);
 void share_dot_with_timer(const DraftWrites& writes, Part& part);
 // Returns a part that removes the field's siblings, and keeps its totals.
 Part remove_siblings(const KeyState& key, const RowName& name, const Row& row);
+
+// Whether the value `l` of a field or member is no conflict, because reads return it or the same bytes. Equal
+// numbers conflict, because they may be copies of a counter that stand for different increments.
+bool is_shown(const Register& shown, const Live& l);
 
 }  // namespace atolldb::crdt::maps

@@ -93,7 +93,7 @@ Result<Mutation> uncover_sum(const KeyState& key, const WriteBack& request) {
   delta.parts.push_back(remove_siblings(key, name, *row));
   const Register shown = register_of(*row);
   for (const Live& l : row->live)
-    if (!l.is_total() && !shown.shows(l))
+    if (!l.is_total() && !is_shown(shown, l))
       delta.parts.push_back(field_journal_part(request.dot, name.tag, l, *row));
   sort_parts(delta.parts);
   return Mutation{std::move(delta), 1, {}};
@@ -199,7 +199,7 @@ void MapType::inspect(Row&& row, size_t items_max, Inspection& out) const {
 bool MapType::in_conflict(const Row& item) const {
   const Register shown = register_of(item);
   return shown.hidden() > 0 && std::ranges::any_of(item.live, [&](const Live& l) {
-           return !l.is_field_timer && !shown.shows(l) &&
+           return !l.is_field_timer && !is_shown(shown, l) &&
                   field_deadline(item, l) > shown.winner->hlc.wall_ms();
          });
 }
@@ -208,7 +208,7 @@ std::vector<Conflict> MapType::list_conflicts(const Row& item) const {
   std::vector<Conflict> out;
   const Register shown = register_of(item);
   for (const Live& l : item.live)
-    if (!shown.shows(l)) add_open_conflict(shown, field_record(tag_, l, item.live, item.subject), out);
+    if (!is_shown(shown, l)) add_open_conflict(shown, field_record(tag_, l, item.live, item.subject), out);
   return out;
 }
 

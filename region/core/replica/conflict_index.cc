@@ -24,8 +24,8 @@ constexpr size_t kCountOfReadsBytes = 2 * sizeof(uint64_t);
 constexpr size_t kNamesMax = 100;  // A conflict with more values is treated as never read by a client.
 
 // Version 1 has no version byte, and keeps the entries of deleted hashes. Version 2 has no mask of caches,
-// and has entries for equal strings.
-constexpr char kVersion = 3, kVersionWithEqualStrings = 2;
+// and has entries for equal strings. Version 3 has entries for equal fields and items.
+constexpr char kVersion = 4, kVersionWithEqualItems = 3, kVersionWithEqualStrings = 2;
 
 // Returns whether the update may remove items that it does not name.
 bool clears_items(const crdt::SectionView& section) {
@@ -264,11 +264,13 @@ void ConflictIndex::restore(uint32_t start) {
   Bytes value;
   if (store_.get_meta(begin(), value) != storage::Found::yes) value.clear();
   constexpr size_t kMaskAt = sizeof(uint64_t);
-  const bool has_surplus = value.size() == kMaskAt + 1 && value.back() == kVersionWithEqualStrings;
-  if (has_surplus || (value.size() == kMaskAt + sizeof caches_ + 1 && value.back() == kVersion)) {
+  const bool has_mask = value.size() == kMaskAt + sizeof caches_ + 1;
+  const bool has_surplus = has_mask ? value.back() == kVersionWithEqualItems
+                                    : value.size() == kMaskAt + 1 && value.back() == kVersionWithEqualStrings;
+  if (has_surplus || (has_mask && value.back() == kVersion)) {
     noted_ = static_cast<uint32_t>(read_big_endian(BytesView(value).substr(0, kMaskAt)));
     caches_ = static_cast<uint16_t>(
-        has_surplus ? 0 : read_big_endian(BytesView(value).substr(kMaskAt, sizeof caches_)));
+        has_mask ? read_big_endian(BytesView(value).substr(kMaskAt, sizeof caches_)) : 0);
   }
   if (has_surplus && step_ == Step::none) step_ = Step::entries;
   if (noted_ != start) read_again(~crdt::Leaves());
