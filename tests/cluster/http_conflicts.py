@@ -1,5 +1,6 @@
 """The calls of /v1/conflicts, a part of http_test.py: it has the cluster."""
 
+import json
 from urllib.parse import quote
 
 
@@ -14,6 +15,31 @@ class ConflictCalls:
             cursor = page["cursor"]
             if cursor is None:
                 return out
+
+    def test_conflicts_are_settled_unless_a_write_has_arrived(self):
+        before = self.cluster.atoll("siblings", "settled-later", check=False).split()[-1]
+        self.cluster.cut("eu", "us")
+        for node, value in ((self.eu, b"1"), (self.us, b"2")):
+            for name in ("winner", "loser", "later"):
+                self.assertEqual(node.put("/v1/kv/settled-" + name, value).status, 204)
+        self.cluster.heal()
+        self.cluster.atoll("digest", "--wait", "60")
+        found = {one["key"].removeprefix("settled-"): one for one in self.conflicts("&prefix=settled-&settle=true")}
+
+        def settle(name, keep):
+            body = json.dumps({"keep": keep, "seen": found[name]["seen"]}).encode()
+            return self.eu.call("POST", "/v1/conflicts/{}/settle".format(found[name]["id"]), body)
+
+        self.assert_error(settle("winner", "both"), 400, "invalid", "winner")
+        for name, field in (("winner", "shown"), ("loser", "value")):
+            self.assertEqual(settle(name, name).status, 204)
+            self.assertEqual(self.eu.get("/v1/kv/settled-" + name).body.decode(), found[name][field])
+        self.assert_error(settle("loser", "loser"), 404, "not_found")
+        self.cluster.atoll("set", "--region", "eu", "settled-later", "4", "--context", before)
+        self.assert_error(settle("later", "loser"), 409, "refused", "since the listing")
+        self.cluster.atoll("digest", "--wait", "60")
+        self.cluster.atoll("del", "--journal", *("settled-" + name for name in found))
+        self.cluster.atoll("digest", "--wait", "60")
 
     def test_conflicts_are_listed_and_put_right(self):
         self.cluster.cut("eu", "us")

@@ -35,7 +35,7 @@ test('cluster disasters, all combinations', python, args: [files('disasters_test
 # The longest tests start first.
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'cleanup', 'region_kill', 'health', 'load_balancer', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
-                'slow_disk', 'events', 'slowlog', 'races', 'cache_libraries', 'cache_leftovers', 'cache_eviction', 'quiet_reports', 'weak', 'library', 'library_failover', 'guide', 'http', 'http_retries', 'dev', 'session', 'session_failover', 'redis_clients', 'resp', 'conflicts', 'overload', 'signed_in', 'encrypted', 'drill',
+                'slow_disk', 'events', 'slowlog', 'races', 'cache_libraries', 'cache_leftovers', 'cache_eviction', 'quiet_reports', 'weak', 'library', 'library_failover', 'guide', 'http', 'http_retries', 'dev', 'session', 'session_failover', 'redis_clients', 'resp', 'conflicts', 'incident', 'overload', 'signed_in', 'encrypted', 'drill',
                 'compaction', 'whole_or_absent', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'whole_keys', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'following', 'spellings', 'user_limits', 'supervised', 'scripts', 'transactions', 'pipelines', 'resp_bounds']
   test('cluster ' + name.replace('_', ' '), python,
     args: [files(name + '_test.py')],

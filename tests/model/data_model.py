@@ -116,7 +116,8 @@ class Replica:
         base = dict(r.base or ())
         totals = {d: v[2] if d[0] not in base or base[d[0]][0] < v[1] else v[2] - base[d[0]][1] for d, v in r.live.items() if v[0] == 't'}
         win = max(bases, key=lambda d: (bases[d][1], d)) if bases else None
-        if win and not isinstance(bases[win][2], int): return {win}, bases[win][2]
+        if win and not isinstance(bases[win][2], int):     # equal text counts as shown; equal numbers may be copied sums
+            return {d for d, v in bases.items() if d == win or v[2] == bases[win][2] and not bug('an equal field is journalled')}, bases[win][2]
         return ({win} if win else set()) | set(totals), (bases[win][2] if win else 0) + sum(totals.values())
     def observed(self, r):         # the baselines that a write over this field's totals records and passes on
         if bug('held baselines not passed on'): base = None
@@ -191,6 +192,12 @@ class Replica:
                 for d, v in r.live.items():
                     if d not in shown: parts[('j', k, d)] = Part({dot: v}, NOTHING, None)
         return parts
+    def _keep(self, dot, stamp, k, arg, _):
+        """A settlement that keeps the winner names only the losing siblings, and journals them."""
+        live = self.row(('s', k)).live
+        losers = frozenset(sorted(live, key=lambda d: (live[d][1], d))[:-1])
+        if not losers: return None
+        return {('s', k): Part({}, losers, None), **{('j', k, d): Part({dot: live[d]}, NOTHING, None) for d in losers}}
     def _hset(self, dot, stamp, k, arg, _):                # arg: (field, value)
         if self.other(k, 'map'): return None                                             # WRONGTYPE
         return self._over_field(dot, k, arg[0], {dot: ('b', stamp, arg[1])})
@@ -409,7 +416,8 @@ class Oracle:
     def shown(self, bases, adds):  # (dots, value) of a string or a field
         say = lambda d: self.ops[d].arg[1] if self.ops[d].kind in ('hset', 'hadd') else self.ops[d].arg
         win = max(bases, key=lambda d: (self.ops[d].stamp, d)) if bases else None
-        if win and not isinstance(say(win), int): return {win}, say(win)
+        if win and not isinstance(say(win), int):
+            return {d for d in bases if d == win or self.ops[d].kind == 'hset' and say(d) == say(win)}, say(win)
         return ({win} if win else set()) | adds, (say(win) if win else 0) + sum(say(d) for d in adds)
     def fields(self, facts, k):
         all = {u[2]: self.register(facts, u) for u in {u for _, u in facts if u[:2] == ('f', k)}}
@@ -448,6 +456,8 @@ class Oracle:
         elif kind == 'set_ctx':            # an actor's adds are shown as one total, up to the last
             ctx_shown = ctx_shown | {d for d in adds if any(e in self.ops and e[0] == d[0] and d[1] < e[1] and self.ops[e].kind == 'add' for e in ctx_shown)}
             kills[s] = (self.past(facts, s) - bases - adds) | (ctx_shown & (bases | adds))
+        elif kind == 'keep':
+            kills[s] = losers = set(sorted(bases, key=lambda d: (self.ops[d].stamp, d))[:-1])
         elif kind == 'add':
             own = {d for d, o in self.ops.items() if o.kind == 'add' and o.key == k and d[0] == dot[0]}
             kills[s] = own - adds
@@ -754,6 +764,8 @@ SCOPES = [  # name, nodes, alphabet, writes, and how many repairs, exchanges, cl
     ('all types at one key, 2 replicas, 3 writes', 'AB', STRING[:4] + SET + MAP[1:5], 3, {'coalesced': True}),
     ('coalesced strings, 2 replicas, 4 writes', 'AB', [STRING[0], STRING[3]], 4, {'coalesced': True}),
     ('set with context, 3 replicas, 3 writes', 'ABC', [STRING[0], STRING[3]], 3, {'contexts': 1}),
+    ('keeping the winner, 3 replicas, 4 writes', 'ABC', [STRING[1], STRING[2], ('keep', None)], 4, {}),
+    ('keeping the winner, coalesced, 2 replicas, 4 writes', 'AB', [STRING[1], ('keep', None)], 4, {'coalesced': True}),
     ('one repair, 3 replicas, 3 writes', 'ABC', [STRING[0], STRING[2]], 3, {'repairs': 1}),
     ('one stepwise exchange, 3 replicas, 3 writes', 'ABC', [STRING[0], STRING[2]], 3, {'exchanges': 1}),
     ('one stepwise exchange of sets, 2 replicas, 4 writes', 'AB', SET[:1] + SET[2:], 4, {'exchanges': 1}),
@@ -773,7 +785,7 @@ MUTATIONS = [
     'collected before what was issued is here', 'context without sums', 'repair joins the clock',
     'clock joined before the rows', 'clock from after the scan', 'context-only rows not sent', 'strip during a scan',
     'received ranges not covered', 'actor survives a rollback', 'a clear overtakes the one before',
-    'an equal string is journalled',
+    'an equal string is journalled', 'an equal field is journalled',
 ]
 
 W = lambda i, op, arg=None, k='k': ('write', i, op, k, arg)

@@ -10,6 +10,8 @@
 #include "crdt/replica/extent_losses.h"
 #include "crdt/replica/journal.h"
 #include "crdt/types/fields.h"
+#include "crdt/types/registers/placed_items.h"
+#include "crdt/types/settlements.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -19,6 +21,7 @@
 #include "region/request/arguments.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_resolve.h"
+#include "region/request/request_settlement.h"
 
 namespace atolldb::region {
 
@@ -90,7 +93,68 @@ class LaterValues {
   crdt::NamedContext first_read_;
 };
 
+// Only the region that has counted a lost sum knows how much of that sum has been restored.
+Status check_region_of_sum(const NodeState& node, const crdt::Conflict& conflict) {
+  if (!conflict.lost || conflict.what != crdt::Hidden::added) return ok();
+  const topology::Node* counted = node.topology.find(conflict.dot.actor.node);
+  if (counted == nullptr)
+    return {Errc::invalid, "the node that counted the sum has left the topology: add what is missing"};
+  if (counted->region == node.region) return ok();
+  return {Errc::refused, "the sum was counted in region " + node.topology.region(counted->region).name +
+                             ": restore it there"};
+}
+
+// A hash may have thousands of conflicts, so the settlement names its place instead of having it searched.
+crdt::RowName row_of_settlement(const ConflictSettlement& settlement) {
+  if (settlement.action == ConflictSettlement::Action::restore_lost) return crdt::journal_place();
+  if (!settlement.in_field) return crdt::string_row();
+  if (settlement.item_of == crdt::Type::zset) return crdt::field_row(settlement.field, crdt::RowTag::scored);
+  if (settlement.item_of == crdt::Type::none) return crdt::field_row(settlement.field, crdt::RowTag::field);
+  const auto tag = settlement.item_of == crdt::Type::list ? crdt::RowTag::item : crdt::RowTag::entry;
+  return crdt::placed_row_of(tag, settlement.field).value_or(crdt::RowName{tag, {}});
+}
+
+Result<crdt::Mutation> settle_conflicts(const NodeState& node, Partition& partition, const Request& request,
+                                        const Dot& dot, crdt::Hlc stamp) {
+  using enum ConflictSettlement::Action;
+  const auto settlement = settlement_of(request);
+  if (!settlement) return settlement.error();
+  if (const Status valid = crdt::check_key(request.key); !valid) return valid.error();
+  if (const Status agreed = check_settlements_agreed(node); !agreed) return agreed.error();
+  crdt::Reader reader(settlement->seen);
+  const crdt::DotSet seen = crdt::read_dot_set(reader);
+  if (!reader.done()) return {Errc::invalid, "found other bytes, expected what the listing gave as seen"};
+
+  const uint64_t hash = node.topology.placement.place(request.key).hash;
+  std::vector<crdt::Conflict> named;
+  bool has_first = false;
+  for (crdt::Conflict& one :
+       crdt::conflicts_at(partition.data(), request.key, row_of_settlement(*settlement))) {
+    const Bytes id = conflict_id(hash, request.key, one);
+    if (!std::ranges::contains(settlement->ids, id)) continue;
+    has_first = has_first || id == settlement->ids.front();
+    named.insert(id == settlement->ids.front() ? named.begin() : named.end(), std::move(one));
+  }
+  if (named.empty()) return crdt::Mutation{};
+  if (!has_first && settlement->action != keep_winner) return crdt::Mutation{.found = true};
+  if (const Status here = check_region_of_sum(node, named.front()); !here) return here.error();
+
+  const crdt::settlements::Settling by{partition.data(), request.key, seen, dot};
+  Result<crdt::Mutation> out =
+      settlement->action == keep_winner    ? crdt::settlements::keep_winner(by, named)
+      : settlement->action == take_loser   ? crdt::settlements::take_loser(by, named.front())
+      : settlement->action == write_merged ? crdt::settlements::write_merged(by, named.front(), request.value)
+                                           : crdt::settlements::restore_lost(by, named.front(), stamp);
+  if (out && out->delta) out->count = std::ssize(named);
+  return out;
+}
+
 }  // namespace
+
+Status check_settlements_agreed(const NodeState& node) {
+  if (node.compatibility.agreed >= kSettlementsFormat) return ok();
+  return {cause::kNeedsUpgrade, node.why_not_agreed("bulk settlements of conflicts can be used")};
+}
 
 crdt::RowTag tag_of_field(crdt::Replica& data, const Request& request) {
   if (arg::OfList::of(request)) return crdt::RowTag::item;
@@ -114,23 +178,16 @@ Result<crdt::Mutation> resolve_without_context(Partition& partition, const Reque
   return crdt::strings::set_with_context(data, request.key, request.value, *replaced, dot, stamp);
 }
 
-// Returns no delta if somebody has already resolved the conflict. Returns Errc::refused for a counter's lost
-// sum that was counted in another region, because only that region knows how much has been restored.
+// Returns no delta if somebody has already resolved the conflict.
 Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partition, const Request& request,
                                         const Dot& dot, crdt::Hlc stamp) {
+  if (is_settlement(request)) return settle_conflicts(node, partition, request, dot, stamp);
   const std::vector<Bytes>& args = request.args;
   if (args.size() == 2 && args[1].size() != crdt::kDotBytes) return wrong_arguments(request);
   const auto found = find(node, partition, request.key, {args[0]});
   if (found.empty()) return none(partition);
   const crdt::Conflict& conflict = found.front();
-  if (conflict.lost && conflict.what == crdt::Hidden::added) {
-    const topology::Node* counted = node.topology.find(conflict.dot.actor.node);
-    if (counted == nullptr)
-      return {Errc::invalid, "the node that counted the sum has left the topology: add what is missing"};
-    if (counted->region != node.region)
-      return {Errc::refused, "the sum was counted in region " + node.topology.region(counted->region).name +
-                                 ": restore it there"};
-  }
+  if (const Status here = check_region_of_sum(node, conflict); !here) return here.error();
   Dot shown = args.size() == 2 ? crdt::unpack_dot(args[1]) : Dot{};
   if (arg::JournalLaterValues::of(request) && !conflict.lost &&
       LaterValues(partition, request.key, conflict.field, conflict.row).any())

@@ -9,6 +9,9 @@ namespace atolldb::region {
 Result<crdt::Mutation> resolve_without_context(Partition& partition, const Request& request, const Dot& dot,
                                                crdt::Hlc stamp);
 
+// Fails until all nodes know settlements (region/request/request_settlement.h).
+Status check_settlements_agreed(const NodeState& node);
+
 // The kind of row in which a request's field lies: that of a member, of a list's item, or of a map's field.
 crdt::RowTag tag_of_field(crdt::Replica& data, const Request& request);
 

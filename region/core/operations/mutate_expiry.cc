@@ -13,6 +13,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
+#include "region/request/request_settlement.h"
 #include "region/request/request_zset.h"
 
 namespace atolldb::region {
@@ -33,6 +34,16 @@ bool holds_for_any_ttl(int64_t conditions) { return (conditions & (kIfNone | kIf
 bool replaces_all(const Request& request) {
   return has_trait(request.op, op_table::kResetsTtl) ||
          (request.op == Op::set_context && request.args.size() == 1);
+}
+
+// Returns whether the update sets a string, and leaves the key's increments and collections in place.
+bool sets_only_siblings(const Request& request, crdt::Delta& delta) {
+  if (!is_settlement(request)) return request.op == Op::set_context && request.args.size() == 1;
+  const crdt::Part* string = crdt::find_part(delta, crdt::string_row());
+  return string != nullptr && std::ranges::any_of(string->live, &crdt::Live::is_added) &&
+         crdt::find_part(delta, crdt::header_row()) == nullptr &&
+         std::ranges::any_of(delta.parts,
+                             [](const auto& part) { return part.name.tag == crdt::RowTag::total; });
 }
 
 // Whether the write must prepare for a concurrent EXPIRE, even if its partition has no TTL yet.
@@ -235,6 +246,7 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
     until_ms = expiry_time_of(request.expiry, stamp, data.lead());
   else if (replaces_all(request) && request.expiry.kind == Expiry::Kind::none)
     until_ms = crdt::kNever;
+  const bool with_context = sets_only_siblings(request, *mutation.delta);
   const bool reads_first = has_trait(request.op, op_table::kReadsFirst) &&
                            !crdt::only_removes(*mutation.delta) &&
                            (request.op != Op::hsetex || arg::IfNoField::of(request));
@@ -242,7 +254,7 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
       (arg::SparesExpired::of(request) && request.op != Op::del && request.op != Op::store_extents))
     crdt::spare_expired(data, *mutation.delta);
   if (stores_beside_expired(data, request)) remove_only_unexpired(data, *mutation.delta);
-  crdt::date(data, *mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);
+  crdt::date(data, *mutation.delta, until_ms, with_context);
   // A batch of bit operations has an expiry time if an EXPIRE was among them.
   if (!until_ms || request.op == Op::bitfield) crdt::mark_kept_ttl(data, *mutation.delta);
 }

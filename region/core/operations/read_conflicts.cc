@@ -11,11 +11,13 @@
 #include "crdt/types/fields.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_conflicts.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/limit_errors.h"
 #include "region/request/request_conflict.h"
+#include "region/request/request_settlement.h"
 
 namespace atolldb::region {
 
@@ -40,10 +42,13 @@ struct AtPlace {
   crdt::Type shown_type = crdt::Type::none;  // the key's type, if it hides a sorted set or list
 };
 
-AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& place) {
+AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& place,
+                     const Request& request) {
   AtPlace out{crdt::conflicts_at(data, key, place), {}, data.lead()};
+  if (arg::ToSettle::of(request)) crdt::encode(data.clock(), out.context);
   if (out.conflicts.empty() || out.conflicts.front().lost) return out;
   if (out.conflicts.back().what >= crdt::Hidden::zset) out.shown_type = data.type(key);
+  if (arg::ToSettle::of(request)) return out;
   if (out.conflicts.front().what == crdt::Hidden::list && out.shown_type == crdt::Type::list) return out;
   const std::optional<Bytes>& field = out.conflicts.front().field;
   if (const auto all = field ? crdt::any_field::siblings(data, key, *field, out.conflicts.front().row)
@@ -54,7 +59,8 @@ AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& p
 }
 
 ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict, const AtPlace& place,
-                       size_t bytes_max = ConflictEntry::kValueBytesMax) {
+                       size_t bytes_max = ConflictEntry::kValueBytesMax,
+                       size_t shown_bytes_max = ConflictEntry::kValueBytesMax) {
   ConflictEntry out;
   out.id = conflict_id(hash, key, conflict);
   out.key = key;
@@ -68,7 +74,7 @@ ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict,
   out.wall_ms = place.lead.to_real(conflict.hlc.wall_ms());
   out.by = std::move(conflict.by);
   out.shown_bytes = conflict.shown.size();
-  out.shown = shortened(std::move(conflict.shown), ConflictEntry::kValueBytesMax);
+  out.shown = shortened(std::move(conflict.shown), shown_bytes_max);
   out.shown_dot = conflict.shown_dot;
   out.shown_ms = place.lead.to_real(conflict.shown_hlc.wall_ms());
   out.until_ms = conflict.until_ms == crdt::kNever ? 0 : place.lead.to_real(conflict.until_ms);
@@ -91,15 +97,20 @@ Bytes next_partition(const Placement& placement, PartitionId partition) {
 // Adds conflicts to a response, with whole values as long as they fit into a frame, and then shortened.
 class WholeValues {
  public:
-  explicit WholeValues(Response& response) : response_(response) {}
+  WholeValues(const Request& request, Response& response)
+      : response_(response), has_winners_(arg::WholeWinner::of(request)) {}
   void add(uint64_t hash, const Key& key, crdt::Conflict&& conflict, const AtPlace& place) {
     const size_t bytes_max = conflict.value.size() <= left_ ? left_ : ConflictEntry::kValueBytesMax;
-    response_.values.push_back(encode(entry_of(hash, key, std::move(conflict), place, bytes_max)));
+    const bool has_winner = has_winners_ && conflict.value.size() + conflict.shown.size() <= left_;
+    const size_t shown_bytes_max = has_winner ? left_ : ConflictEntry::kValueBytesMax;
+    response_.values.push_back(
+        encode(entry_of(hash, key, std::move(conflict), place, bytes_max, shown_bytes_max)));
     left_ -= std::min(left_, response_.values.back().size());
   }
 
  private:
   Response& response_;
+  const bool has_winners_;
   size_t left_ = kKeyBytes;
 };
 
@@ -148,14 +159,15 @@ Bytes cut_journal(uint64_t hash, const Key& key, const Bytes& from, size_t bytes
   return next == by_row.end() ? Bytes() : cursor_in_journal(hash, key, next->first.id);
 }
 
-Response conflicts_of_key(const Placement& placement, Partition& partition, const Key& key) {
+Response conflicts_of_key(const Placement& placement, Partition& partition, const Request& request) {
+  const Key& key = request.key;
   Response response;
   response.found = partition.conflicts.whole();
-  WholeValues values(response);
+  WholeValues values(request, response);
   const uint64_t hash = placement.place(key).hash;
   size_t name_bytes = 0;
   for (const crdt::RowName& place : partition.conflicts.places_of(key)) {
-    AtPlace found = conflicts_at(partition.data(), key, place);
+    AtPlace found = conflicts_at(partition.data(), key, place, request);
     for (crdt::Conflict& conflict : found.conflicts) {
       name_bytes += name_bytes_of(key, conflict);
       if (name_bytes > kKeyBytes)
@@ -171,10 +183,12 @@ Response conflicts_of_key(const Placement& placement, Partition& partition, cons
 }
 
 // Returns the conflicts whose ids begin with `id`. Their keys are adjacent, and span at most two partitions.
-Response conflicts_of_id(const Placement& placement, Partition& partition, Bytes&& from, BytesView id) {
+Response conflicts_of_id(const Placement& placement, Partition& partition, const Request& request) {
+  Bytes from = request.args[0];
+  const BytesView id = request.args[1];
   Response response;
   response.found = partition.conflicts.whole();
-  WholeValues values(response);
+  WholeValues values(request, response);
   const auto is_in_reach = [&](uint64_t hash) {
     return hash >> (64 - kIdHashBits) == *first_hash_of(id) >> (64 - kIdHashBits);
   };
@@ -183,7 +197,7 @@ Response conflicts_of_id(const Placement& placement, Partition& partition, Bytes
     for (const ConflictIndex::Entry& entry : page.entries) {
       const uint64_t hash = placement.place(entry.key).hash;
       if (!is_in_reach(hash)) return response;
-      AtPlace found = conflicts_at(partition.data(), entry.key, entry.place);
+      AtPlace found = conflicts_at(partition.data(), entry.key, entry.place, request);
       for (crdt::Conflict& conflict : found.conflicts)
         if (conflict_id(hash, entry.key, conflict).starts_with(id))
           values.add(hash, entry.key, std::move(conflict), found);
@@ -194,15 +208,14 @@ Response conflicts_of_id(const Placement& placement, Partition& partition, Bytes
   if (!next.empty() && is_in_reach(read_big_endian(next))) response.value = std::move(next);
   return response;
 }
-}  // namespace
 
-Result<Response> read_conflicts(const NodeState& node, Partition& partition, const Request& request) {
+Result<Response> listed_conflicts(const NodeState& node, Partition& partition, const Request& request) {
   const Placement& placement = node.topology.placement;
-  if (!request.key.empty()) return conflicts_of_key(placement, partition, request.key);
+  if (!request.key.empty()) return conflicts_of_key(placement, partition, request);
   if (const auto place = place_of(request); !place) return place.error();
   if (request.args.size() == 2) {
     if (!first_hash_of(request.args[1])) return {Errc::invalid, "no conflict id has this prefix"};
-    return conflicts_of_id(placement, partition, Bytes(request.args[0]), request.args[1]);
+    return conflicts_of_id(placement, partition, request);
   }
   // A cursor that consists only of a hash points at the beginning of a partition.
   const bool first = request.args.empty() || request.args[0].size() == sizeof(uint64_t);
@@ -219,7 +232,7 @@ Result<Response> read_conflicts(const NodeState& node, Partition& partition, con
     ConflictIndex::Page page = index.page(from, 1);
     for (const ConflictIndex::Entry& entry : page.entries) {
       const uint64_t hash = placement.place(entry.key).hash;
-      AtPlace found = conflicts_at(partition.data(), entry.key, entry.place);
+      AtPlace found = conflicts_at(partition.data(), entry.key, entry.place, request);
       if (entry.place.tag == crdt::RowTag::journal)
         response.value = cut_journal(hash, entry.key, cursor, name_bytes_max, found.conflicts);
       looked_at += key_weight(entry.key) - 1;
@@ -238,6 +251,16 @@ Result<Response> read_conflicts(const NodeState& node, Partition& partition, con
   }
   response.value = std::move(from);
   return response;
+}
+
+}  // namespace
+
+Result<Response> read_conflicts(const NodeState& node, Partition& partition, const Request& request) {
+  if (!arg::ToSettle::of(request)) return listed_conflicts(node, partition, request);
+  if (const Status agreed = check_settlements_agreed(node); !agreed) return agreed.error();
+  Result<Response> page = listed_conflicts(node, partition, request);
+  if (page && page->outcome == Outcome::done) page->number = 1;
+  return page;
 }
 
 }  // namespace atolldb::region

@@ -10,7 +10,9 @@
 #include "region/http/protocol/encoding.h"
 #include "region/http/protocol/exchange.h"
 #include "region/request/arguments.h"
+#include "region/request/refusals.h"
 #include "region/request/request_resolve.h"
+#include "region/request/request_settlement.h"
 
 namespace atolldb::http {
 namespace {
@@ -27,7 +29,7 @@ void with_listed(const Door& door, const std::function<void(ListedConflicts&)>& 
 }
 
 // Shows a conflict to the caller, and remembers what was shown.
-json object_of(const ConflictEntry& entry, const Door& door) {
+json object_of(const ConflictEntry& entry, const Door& door, bool to_settle = false) {
   json out{{"id", entry.id},
            {"database", entry.key.database()},
            {"key", json_of(entry.key.bytes())},
@@ -46,7 +48,8 @@ json object_of(const ConflictEntry& entry, const Door& door) {
            {"shown_bytes", entry.shown_bytes}};
   if (const crdt::Type shown = shown_collection(entry); shown != crdt::Type::none)
     out["shown_type"] = name_of(shown);
-  if (entry.context.empty()) return out;
+  if (to_settle) out["seen"] = base64(entry.context);
+  if (to_settle || entry.context.empty()) return out;
   out["context"] = base64(entry.context);
   with_listed(door, [&](ListedConflicts& listed) { listed.note(entry.id, entry.context); });
   return out;
@@ -89,6 +92,8 @@ Answer list(const Exchange& exchange) {
   if (!wanted) return invalid(wanted.error().message);
   const auto limit = number(exchange.target, "limit", 1, kLimitMax, kLimitDefault);
   if (!limit) return invalid(limit.error().message);
+  const auto to_settle = flag(exchange.target, "settle");
+  if (!to_settle) return invalid(to_settle.error().message);
   Bytes place;
   if (const auto cursor = exchange.target.query.find("cursor"); cursor != exchange.target.query.end()) {
     auto decoded = base64_decoded(cursor->second);
@@ -103,14 +108,17 @@ Answer list(const Exchange& exchange) {
   for (int pages = 0; pages < kPagesMax && read_bytes < kReadBytesEnough; ++pages) {
     Request request = exchange.request(Op::conflicts);
     if (!place.empty()) request.args = {place};
+    region::arg::ToSettle::set(request, *to_settle);
     const Response page = exchange.door.ask(std::move(request));
     if (failed(page)) return failure(page);
+    if (const Status known = region::check_can_settle(page); *to_settle && !known)
+      return failure(region::rejected(known.error()));
     if (!page.found) out["complete"] = false;
     for (const Bytes& value : page.values) {
       const auto entry = region::decode_conflict(value);
       if (!entry) return failure(500, "corrupt", entry.error().message);
       read_bytes += value.size();
-      if (wanted->takes(*entry)) out["conflicts"].push_back(object_of(*entry, exchange.door));
+      if (wanted->takes(*entry)) out["conflicts"].push_back(object_of(*entry, exchange.door, *to_settle));
     }
     last.stale = last.stale || page.stale;
     place = page.value;
@@ -276,6 +284,38 @@ Answer resolve(const Exchange& exchange) {
   return write_resolution(exchange, conflict, siblings, std::move(value), *resolution, basis);
 }
 
+// Keeps the winning or the losing value of an open conflict, and moves the other one to the journal.
+Answer settle(const Exchange& exchange) {
+  using enum region::ConflictSettlement::Action;
+  const json body = parse_body(exchange.call.body);
+  const auto text_of = [&](const char* name) {
+    return body.is_object() && body.size() == 2 && body.contains(name) && body[name].is_string()
+               ? body[name].get<std::string>()
+               : std::string();
+  };
+  const std::string keep = text_of("keep");
+  const std::optional<Bytes> seen = base64_decoded(text_of("seen"));
+  if ((keep != "winner" && keep != "loser") || !seen || seen->empty())
+    return invalid(
+        "found another body, expected {\"keep\": \"winner\" or \"loser\", \"seen\": the conflict's field "
+        "from a "
+        "listing with settle=true}");
+  const Found found = find(exchange);
+  if (!found.entry) return found.instead;
+  if (found.entry->lost) return failure(409, "wrong_type", "the value was overwritten: restore or delete it");
+  Request request = exchange.request(Op::restore);
+  request.key = found.entry->key;
+  request.args =
+      region::request_on_conflicts(keep == "winner" ? keep_winner : take_loser, {&*found.entry, 1}, *seen)
+          .args;
+  const Response response = exchange.door.ask(std::move(request));
+  if (failed(response)) return failure(response);
+  if (response.number > 0) return no_content();
+  return response.found
+             ? failure(409, "refused", "a write has arrived since the listing: list the conflict again")
+             : not_found("conflict");
+}
+
 Answer drop(const Exchange& exchange) {
   const Found found = find(exchange);
   if (!found.entry) return found.instead;
@@ -288,15 +328,17 @@ Answer drop(const Exchange& exchange) {
   return change_existing(exchange, std::move(request), "conflict");
 }
 
-constexpr std::array<const char*, 4> kListParameters{"cursor", "limit", "prefix", "state"};
+constexpr std::array<const char*, 5> kListParameters{"cursor", "limit", "prefix", "settle", "state"};
 constexpr Path::Method kList[] = {{"GET", list, kListParameters}};
 constexpr Path::Method kOne[] = {{"GET", one, {}}, {"DELETE", drop, {}}};
 constexpr Path::Method kRestore[] = {{"POST", restore, {}}};
 constexpr Path::Method kResolve[] = {{"POST", resolve, {}}};
+constexpr Path::Method kSettle[] = {{"POST", settle, {}}};
 constexpr Path kConflictPaths[] = {{"/v1/conflicts", kList},
                                    {"/v1/conflicts/{id}", kOne},
                                    {"/v1/conflicts/{id}/restore", kRestore},
-                                   {"/v1/conflicts/{id}/resolve", kResolve}};
+                                   {"/v1/conflicts/{id}/resolve", kResolve},
+                                   {"/v1/conflicts/{id}/settle", kSettle}};
 
 }  // namespace
 

@@ -6,6 +6,7 @@
 #include "crdt/deltas/context_codec.h"
 #include "region/request/arguments.h"
 #include "region/request/request_codec.h"
+#include "region/request/request_settlement.h"
 #include "region/resp/dispatch/command.h"
 #include "region/services/backups/backup_state.h"
 #include "region/services/users/user_set.h"
@@ -26,7 +27,8 @@ std::optional<Need> need_of_report(const audit::Report& report) {
   if (report.is_whole_backup)
     return report.kind == Kind::backup ? std::optional(Need::all_read) : std::nullopt;
   if (report.kind == Kind::backup || report.kind == Kind::exported) return Need::prefix_read;
-  if (report.kind == Kind::restore || report.kind == Kind::imported) return Need::any_write;
+  if (report.kind == Kind::restore || report.kind == Kind::imported || report.kind == Kind::conflict)
+    return Need::any_write;
   return report.kind == Kind::flush ? std::optional(Need::all_write) : std::nullopt;
 }
 
@@ -50,6 +52,16 @@ audit::Event conflict_event(const std::string& text, KeyView key, audit::Actor a
           .actor = std::move(actor),
           .text = text + " in database " + std::to_string(key.database()),
           .key = Bytes(key.bytes())};
+}
+
+const char* text_of_restore(const Request& request) {
+  using enum ConflictSettlement::Action;
+  ConflictSettlement::Action action = restore_lost;
+  if (is_settlement(request))
+    if (const auto settlement = settlement_of(request)) action = settlement->action;
+  if (action == keep_winner) return "resolved a conflict by keeping the winning value";
+  if (action == write_merged) return "resolved a conflict with a merged value";
+  return "restored the losing value of a conflict";
 }
 
 // The resolution of a conflict with another type or with increments looks like any write that keeps the TTL.
@@ -145,7 +157,7 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
                  false);
       break;
     case Op::restore:
-      conflict("restored the losing value of a conflict", true);
+      conflict(text_of_restore(request), true);
       break;
     case Op::drop_lost:
       conflict("dropped losing values", true);

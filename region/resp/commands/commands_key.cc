@@ -7,6 +7,7 @@
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/commands/string_ranges.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/conflicts.h"
 #include "region/resp/dispatch/each_group.h"
 #include "region/resp/dispatch/key_walk.h"
 #include "region/resp/dispatch/repeated_reads.h"
@@ -220,10 +221,11 @@ std::vector<Request> with_expired(std::vector<Request> listings) {
 // Deletes every key that a scan finds, so updates that no local replica has seen survive. FLUSHALL continues
 // with the other databases that the scan of the first database has encountered.
 Task<> flush(Conversation& c, const Node& node) {
-  if (!is_flush({c.words.begin(), c.words.end()})) {
-    c.reply.error(kSyntax);
-    co_return;
-  }
+  const bool with_journals = is_flush_with_journals({c.words.begin(), c.words.end()});
+  if (!with_journals && !is_flush({c.words.begin(), c.words.end()})) co_return c.reply.error(kSyntax);
+  if (with_journals && !c.runs_by_itself())
+    co_return c.reply.error(Failure(ErrorCode::not_offered,
+                                    "found JOURNAL in a transaction or script; send this flush by itself"));
   const bool all = c.names_databases = equals(c.words.front(), "flushall");
   WholeWalk first(all ? WalkedPartitions(node.placement) : WalkedPartitions(node.placement, c.database));
   bool some_gone = false;
@@ -251,6 +253,12 @@ Task<> flush(Conversation& c, const Node& node) {
       some_gone = some_gone || !done.empty();
     } while (!walk.ended());
   }
+  // The deletes have journalled the keys' siblings, so the journals go last.
+  if (with_journals)
+    if (const bool dropped =
+            co_await drop_flushed_journals(c, all ? std::nullopt : std::optional(c.database));
+        !dropped)
+      co_return;
   c.reply.ok();
 }
 

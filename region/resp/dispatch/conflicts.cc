@@ -1,7 +1,9 @@
 #include "region/resp/dispatch/conflicts.h"
 
 #include "crdt/base/base64.h"
+#include "region/request/refusals.h"
 #include "region/request/request_conflict.h"
+#include "region/resp/dispatch/key_walk.h"
 #include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/scan.h"
 
@@ -12,7 +14,7 @@ using region::ConflictEntry;
 
 constexpr const char* kUsage =
     "ERR found an unknown argument, expected a cursor with MATCH pattern and COUNT n, or GET id, RESTORE id, "
-    "DROP id";
+    "DROP id, DROP KEY key";
 constexpr size_t kCountDefault = 100;
 constexpr int kPagesMax = 256;  // This limits the pages scanned per call, since most keys have no conflict.
 
@@ -89,6 +91,41 @@ Task<> list(Conversation& c, const Node& node) {
   for (const ConflictEntry& entry : found) write(c.reply, node, entry);
 }
 
+// Returns a request for each key of the page that has lost values.
+std::vector<Request> drops_of_page(const Response& page, std::optional<uint8_t> database) {
+  std::vector<Request> drops;
+  for (const Bytes& value : page.values) {
+    auto entry = region::decode_conflict(value);
+    if (!entry || !entry->lost || entry->key.database() != database.value_or(entry->key.database())) continue;
+    if (drops.empty() || drops.back().key != entry->key)
+      drops.push_back({.op = Op::drop_lost, .key = entry->key});
+    drops.back().args.push_back(std::move(entry->id));
+  }
+  return drops;
+}
+
+constexpr const char* kIndexIncomplete = "the index of conflicts is being built; try again soon";
+
+bool refuses_changes(Conversation& c, const Node& node) {
+  const region::User* user = node.access->user_of(c.who);
+  if (user == nullptr) return false;
+  const auto denial = why_denied(*user, {find_command("atoll.set")});
+  if (denial) c.reply.error(*denial);
+  return denial.has_value();
+}
+
+// DROP KEY replies with the number of records that the key's journal had.
+Task<> drop_journal(Conversation& c, const Node& node) {
+  if (refuses_changes(c, node)) co_return;
+  if (c.words[3].empty()) co_return c.reply.error("ERR found an empty key, expected the name of a key");
+  Request listing{.op = Op::conflicts, .key = Key(KeyView(c.words[3], c.database))};
+  const Response page = co_await c.ask(std::move(listing));
+  if (c.failed(page)) co_return;
+  if (!page.found) co_return c.reply.error(Failure(ErrorCode::busy, kIndexIncomplete));
+  const std::vector<Response> done = co_await c.ask_all(drops_of_page(page, std::nullopt));
+  if (!c.any_write_failed(done)) c.reply.integer(done.empty() ? 0 : done.front().number);
+}
+
 // Runs GET, RESTORE or DROP for one id. RESTORE and DROP reply 1, or 0 if the conflict no longer exists.
 Task<> one(Conversation& c, const Node& node) {
   if (c.words.size() != 3) {
@@ -127,8 +164,7 @@ Task<> one(Conversation& c, const Node& node) {
     write(c.reply, node, entry);
     co_return;
   }
-  if (const region::User* user = node.access->user_of(c.who))
-    if (const auto denial = why_denied(*user, {find_command("atoll.set")})) co_return c.reply.error(*denial);
+  if (refuses_changes(c, node)) co_return;
   Request write = request_of(restore ? Op::restore : Op::drop_lost, {});
   write.key = entry.key;
   write.args = restore ? region::restore(entry, false).args : std::vector<Bytes>{entry.id};
@@ -149,9 +185,36 @@ Task<> conflicts(Conversation& conversation, const Node& node) {
   if (!may_select(*node.access, conversation.who)) return deny_conflicts(conversation);
   conversation.names_databases = true;  // The conflicts of all databases are listed.
   const auto& words = conversation.words;
+  if (words.size() == 4 && equals(words[1], "drop") && equals(words[2], "key"))
+    return drop_journal(conversation, node);
   const bool of_one = words.size() > 1 &&
                       (equals(words[1], "get") || equals(words[1], "restore") || equals(words[1], "drop"));
   return of_one ? one(conversation, node) : list(conversation, node);
+}
+
+bool is_flush_with_journals(std::span<const Bytes> words) {
+  return words.size() > 1 && equals(words.back(), "journal") && is_flush(words.first(words.size() - 1));
+}
+
+Task<bool> drop_flushed_journals(Conversation& c, std::optional<uint8_t> database) {
+  c.names_databases = true;
+  Bytes place;
+  do {
+    Request request = request_of(Op::conflicts, {});
+    if (!place.empty()) request.args = {place};
+    Response page = co_await c.ask(std::move(request));
+    if (page.outcome != region::Outcome::done || !page.found) {
+      page =
+          region::uncertain(Errc::unavailable, "the keys are deleted, but journal records may remain: " +
+                                                   (page.message.empty() ? kIndexIncomplete : page.message));
+      c.failed(page);
+      co_return false;
+    }
+    const std::vector<Response> done = co_await c.ask_all(drops_of_page(page, database));
+    if (c.any_write_failed(done, true)) co_return false;
+    place = std::move(page.value);
+  } while (!place.empty());
+  co_return true;
 }
 
 }  // namespace atolldb::resp

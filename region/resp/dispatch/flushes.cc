@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/resp/dispatch/conflicts.h"
 #include "region/resp/dispatch/key_walk.h"
 
 namespace atolldb::resp {
@@ -9,11 +10,14 @@ namespace atolldb::resp {
 namespace {
 void record_flush(const Node& node, const Session& session, const std::vector<Bytes>& words,
                   int64_t database) {
-  if (!node.note_flush || !is_flush(words)) return;
+  const bool with_journals = !session.queued && is_flush_with_journals(words);
+  if (!node.note_flush || (!is_flush(words) && !with_journals)) return;
   const std::string what = !find_command(words.front())->has(Command::kWalksDatabase)
                                ? "FLUSHALL"
                                : "FLUSHDB for database " + std::to_string(database);
-  node.note_flush(*node.access, session, "sent " + what + (session.queued ? " in a transaction" : ""));
+  node.note_flush(*node.access, session,
+                  "sent " + what + (session.queued ? " in a transaction" : "") +
+                      (with_journals ? " with the conflict journals" : ""));
 }
 }  // namespace
 

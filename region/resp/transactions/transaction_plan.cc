@@ -46,7 +46,7 @@ bool is_on_conflicts(const Command& command) { return is_atolls_own(command) && 
 
 // RESTORE and DROP take an id.
 bool settles_conflict(const QueuedCommand& queued) {
-  return queued.words.size() == 3 && (equals(queued.words[1], "restore") || equals(queued.words[1], "drop"));
+  return queued.words.size() >= 3 && (equals(queued.words[1], "restore") || equals(queued.words[1], "drop"));
 }
 
 // Returns whether the command needs a group even if it is the transaction's only command on keys. Outside a

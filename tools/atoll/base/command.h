@@ -49,7 +49,6 @@ void register_inspect(CLI::App& app, Globals& globals);
 void register_changes(CLI::App& app, Globals& globals);
 void register_events(CLI::App& app, Globals& globals);
 void register_conflicts(CLI::App& app, Globals& globals);
-void register_conflict_actions(CLI::App& conflicts, Globals& globals);
 void register_hot(CLI::App& app, Globals& globals);      // hot
 void register_slowlog(CLI::App& app, Globals& globals);  // slowlog
 void register_bench(CLI::App& app, Globals& globals);    // bench

@@ -1,5 +1,7 @@
 // `atoll conflicts show`, `restore`, `drop` and `resolve` explain and resolve conflicts.
 
+#include "tools/atoll/conflicts/conflict_actions.h"
+
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -21,9 +23,12 @@
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
+#include "tools/atoll/conflicts/conflict_difference.h"
+#include "tools/atoll/conflicts/conflict_settling.h"
 #include "tools/atoll/conflicts/conflict_story.h"
 #include "tools/atoll/conflicts/conflict_text.h"
 #include "tools/atoll/conflicts/conflict_walk.h"
+#include "tools/atoll/connect/calls.h"
 #include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/value_argument.h"
@@ -41,47 +46,41 @@ using region::Request;
 using region::Response;
 
 struct Chosen {
-  std::string id, key, field, region, prefix;
-  uint8_t database = 0;                  // This is the database of `key`.
-  std::optional<uint8_t> only_in;        // Limits --prefix and --older to one database.
+  std::string id, key, region, prefer, merge;
+  ConflictFilter filter;  // With `key`, the database and the field name one place.
+  std::shared_ptr<const ConflictFilter> outer;
   std::optional<std::string> as, value;  // The value "-" means standard input.
   std::optional<std::string> context;    // This is a listed conflict's context, in base64.
-  std::optional<uint64_t> before_ms;
-  bool yes = false, only_reads = false;
+  bool has_key = false, all = false, yes = false, dry_run = false, only_reads = false;
+
+  uint8_t database() const { return has_key ? filter.database.value_or(0) : 0; }
+  bool selects_many() const { return all || filter.selects_many() || (!has_key && !filter.field.empty()); }
+  BulkChoice in_bulk(bool restores) const {
+    return {{filter, *outer},
+            has_key ? std::optional(Key(key, database())) : std::nullopt,
+            restores,
+            prefer,
+            merge,
+            yes,
+            dry_run};
+  }
 };
+
+// Fails unless the arguments name either one conflict or many.
+Status check_id_or_filter(const Chosen& args) {
+  if (args.selects_many() == args.id.empty() && (args.id.empty() || (!args.filter.database && !args.dry_run)))
+    return ok();
+  return {Errc::invalid,
+          "expected an id; or --all or a filter such as --prefix or --older, which choose many, and "
+          "--database or "
+          "--dry-run with them"};
+}
 
 Result<Cluster> connect(const Globals& globals, const Chosen& args) {
   auto known = load_cluster(globals);
   if (!known) return known.error();
-  if (!args.only_reads) announce_cluster(*known);
-  return Cluster::open(*known, options_for({.region = args.region, .database = args.database}));
-}
-
-// Fetches the conflict whose id begins with `id`, including its whole value.
-Result<ConflictEntry> find(const Cluster& cluster, const std::string& id) {
-  auto request = region::find_conflict(id);
-  if (!request) return request.error();
-  std::vector<ConflictEntry> found;
-  bool whole = true;
-  for (Bytes next = request->args[0]; !next.empty();) {
-    request->args[0] = std::move(next);
-    Response page = cluster.client().call(Request(*request));
-    if (page.outcome != Outcome::done) return Error{page.code, page.message};
-    whole = whole && page.found;
-    for (const Bytes& value : page.values) {
-      auto entry = region::decode_conflict(value);
-      if (!entry) return entry.error();
-      found.push_back(std::move(*entry));
-    }
-    next = std::move(page.value);
-  }
-  if (found.size() > 1)
-    return {Errc::invalid, "several conflicts begin with " + id + "; give more of the id"};
-  if (found.size() == 1) return std::move(found.front());
-  return {Errc::not_found,
-          "there is no conflict " + id +
-              (whole ? ": somebody has resolved it, or its journal has dropped it; atoll conflicts lists them"
-                     : " yet: the index is being built, ask again soon")};
+  if (!args.only_reads && !args.dry_run) announce_cluster(*known);
+  return Cluster::open(*known, options_for({.region = args.region, .database = args.database()}));
 }
 
 // Returns whether the user confirms the action. Without a terminal, only --yes confirms it.
@@ -112,13 +111,16 @@ int done(const Globals& globals, const std::string& result) {
 int run_show(const Globals& globals, const Chosen& args) {
   auto cluster = connect(globals, args);
   if (!cluster) return report("conflicts show", cluster.error());
-  const auto entry = find(*cluster, args.id);
+  const auto entry = find_conflict_by_id(*cluster, args.id);
   if (!entry) return report("conflicts show", entry.error());
   const topology::Revision names = cluster->latest_revision();
-  if (globals.json)
-    std::cout << conflict_json(names, *entry).dump() << "\n";
-  else
-    std::cout << story_of(names, *entry);
+  if (!globals.json) {
+    std::cout << story_of(names, *entry) << differences_text(*entry);
+    return 0;
+  }
+  nlohmann::ordered_json out = conflict_json(names, *entry);
+  out["differences"] = differences_of(*entry);
+  std::cout << out.dump() << "\n";
   return 0;
 }
 
@@ -160,18 +162,15 @@ std::string plan_of(const ConflictEntry& entry, const std::string& as) {
   return "writes " + what + " to " + at + over;
 }
 
-// Lost increments must be restored in the region that counted them. Any region can restore other values.
-client::Target target_of(const Cluster& cluster, const ConflictEntry& entry) {
-  const topology::Node* counted = cluster.topology().find(entry.dot.actor.node);
-  const bool there = entry.lost && entry.what == Hidden::added && counted != nullptr;
-  return {std::nullopt, there ? counted->region : cluster.client().region()};
-}
-
 int run_restore(const Globals& globals, const Chosen& args) {
   const std::string name = "conflicts restore";
+  if (const Status valid = check_id_or_filter(args); !valid) return report(name, valid.error());
+  if (args.as && args.id.empty())
+    return report(name, {Errc::invalid, "--as: expected the id of one conflict"});
   auto cluster = connect(globals, args);
   if (!cluster) return report(name, cluster.error());
-  const auto entry = find(*cluster, args.id);
+  if (args.id.empty()) return settle_selected(globals, *cluster, args.in_bulk(true));
+  const auto entry = find_conflict_by_id(*cluster, args.id);
   if (!entry) return report(name, entry.error());
   Request request = region::restore(*entry, true);
   region::arg::JournalLaterValues::set(request, to_journal(args));
@@ -204,53 +203,62 @@ std::string databases_text(const std::set<uint8_t>& databases) {
          joined(databases, [](uint8_t database) { return std::to_string(database); });
 }
 
-// Removes the records of all lost values that are chosen by prefix and age.
+// Removes the records of all lost values that the filter selects. Their ids are kept in memory, so that no
+// value which was lost after the preview is dropped.
 int drop_many(const Globals& globals, const Cluster& cluster, const Chosen& args) {
   const std::string name = "conflicts drop";
   std::map<Key, std::vector<Bytes>> chosen;  // Maps each key to the ids of its conflicts.
   std::set<uint8_t> databases;
   size_t all = 0;
-  const auto whole = ConflictWalk::run(
-      cluster.client(), cluster.topology(), cluster.client().region(), [&](ConflictEntry&& entry) {
-        const bool old = !args.before_ms || (entry.wall_ms > 0 && entry.wall_ms < *args.before_ms);
-        const bool here = args.only_in.value_or(entry.key.database()) == entry.key.database();
-        if (!entry.lost || !old || !here || !entry.key.starts_with(args.prefix)) return;
-        databases.insert(entry.key.database());
-        chosen[entry.key].push_back(std::move(entry.id));
-        ++all;
-      });
+  const BulkChoice choice = args.in_bulk(false);
+  const topology::Revision names = cluster.latest_revision();
+  if (const Status valid = choice.check(names); !valid) return report(name, valid.error());
+  const auto whole = ConflictWalk::run(cluster.client(), cluster.topology(), cluster.client().region(),
+                                       [&](ConflictEntry&& entry) {
+                                         if (!entry.lost || !choice.matches(names, entry)) return;
+                                         databases.insert(entry.key.database());
+                                         chosen[entry.key].push_back(std::move(entry.id));
+                                         ++all;
+                                       });
   if (!whole) return report(name, whole.error());
   if (chosen.empty()) {
     return done(globals, "no lost value is chosen");
   }
-  if (!agreed(globals, args,
-              "removes " + std::to_string(all) + " records of lost values for good, in " +
-                  databases_text(databases)))
-    return kFailedStatus;
+  const std::string plan =
+      "removes " + std::to_string(all) + " records of lost values for good, in " + databases_text(databases);
+  if (args.dry_run) return done(globals, plan + "; nothing was done, because of --dry-run");
+  if (!agreed(globals, args, plan)) return kFailedStatus;
+  constexpr size_t kDropsAtOnce = 64;
   Progress progress(stderr);
+  Calls calls(cluster.client());
   int64_t dropped_all = 0;
-  for (auto& [key, ids] : chosen) {
-    const Response dropped = drop(cluster.client(), key, std::move(ids));
-    if (dropped.outcome != Outcome::done)
-      return report(name, std::to_string(dropped_all) + " are dropped, then " + shell_word(key.bytes()),
-                    dropped.outcome, dropped.code, dropped.message);
-    dropped_all += dropped.number;
-    progress.update(static_cast<size_t>(dropped_all), all, "dropped");
+  std::optional<std::pair<Key, Response>> failure;
+  for (auto next = chosen.begin(); next != chosen.end() && !failure; ++next) {
+    calls.start({.op = Op::drop_lost, .key = next->first, .args = std::move(next->second)},
+                [&, next](Response&& dropped) -> Status {
+                  if (dropped.outcome == Outcome::done)
+                    dropped_all += dropped.number;
+                  else if (!failure)
+                    failure.emplace(next->first, std::move(dropped));
+                  progress.update(std::min(static_cast<size_t>(dropped_all), all), all, "dropped");
+                  return ok();
+                });
+    (void)calls.run_until_at_most(kDropsAtOnce - 1);
   }
-  return done(globals, "dropped " + std::to_string(dropped_all));
+  (void)calls.run_until_at_most(0);
+  if (!failure) return done(globals, "dropped " + std::to_string(dropped_all));
+  const auto& [key, reply] = *failure;
+  return report(name, std::to_string(dropped_all) + " are dropped, then " + shell_word(key.bytes()),
+                reply.outcome, reply.code, reply.message);
 }
 
 int run_drop(const Globals& globals, const Chosen& args) {
   const std::string name = "conflicts drop";
-  const bool many = !args.prefix.empty() || args.before_ms;
-  if (many != args.id.empty() || (args.only_in && !many))
-    return report(name,
-                  {Errc::invalid,
-                   "expected an id; or --prefix or --older, which choose many, and --database with them"});
+  if (const Status valid = check_id_or_filter(args); !valid) return report(name, valid.error());
   auto cluster = connect(globals, args);
   if (!cluster) return report(name, cluster.error());
-  if (many) return drop_many(globals, *cluster, args);
-  const auto entry = find(*cluster, args.id);
+  if (args.id.empty()) return drop_many(globals, *cluster, args);
+  const auto entry = find_conflict_by_id(*cluster, args.id);
   if (!entry) return report(name, entry.error());
   if (!entry->lost)
     return report(name, {Errc::invalid,
@@ -282,9 +290,9 @@ Result<Choice> choose(const Globals& globals, const Cluster& cluster, const Chos
   }
   if (args.id.empty())
     return Choice{region::with_added(siblings.values.empty() ? "0" : siblings.values[0], siblings.added), {}};
-  auto entry = find(cluster, args.id);
+  auto entry = find_conflict_by_id(cluster, args.id);
   if (!entry) return entry.error();
-  const bool here = entry->key == KeyView(args.key, args.database) && entry->field == args.field;
+  const bool here = entry->key == KeyView(args.key, args.database()) && entry->field == args.filter.field;
   if (entry->lost || !here || (entry->what != Hidden::value && entry->what != Hidden::added))
     return {Errc::invalid, args.id + " is no open value of " + shell_word(args.key) +
                                "; atoll conflicts restore brings back all others"};
@@ -315,7 +323,7 @@ Result<region::Resolution> resolution_of(const Chosen& args, const client::Sibli
       args.value || !args.id.empty()
           ? region::Kept::nothing
           : region::kept_by_shown(siblings.values.empty() ? "0" : siblings.values[0], siblings.added);
-  return region::resolution(KeyView(args.key, args.database), siblings.context, *seen, kept);
+  return region::resolution(KeyView(args.key, args.database()), siblings.context, *seen, kept);
 }
 
 // Lists the values that will be replaced, because they may differ from those in an earlier listing.
@@ -338,24 +346,39 @@ Result<crdt::Type> type_of_key(Client& client, const Key& key) {
   return crdt::Type::none;
 }
 
-// Writes over the values that the user has seen. Any other value stays, or goes to the journal.
+// For one string or item, this writes over the values that the user has seen. Any other value stays, or goes
+// to the journal.
 int run_resolve(const Globals& globals, const Chosen& args) {
   const std::string name = "conflicts resolve";
+  const bool in_bulk = args.selects_many() || !args.prefer.empty() || !args.merge.empty() || args.dry_run;
+  const bool names_value = args.value || args.context || !args.id.empty();
+  if (!args.has_key && !args.selects_many())
+    return report(name, {Errc::invalid, "expected a key, or --all, or a filter such as --prefix"});
+  if (in_bulk && names_value)
+    return report(name, {Errc::invalid,
+                         "--value, --keep and a causal --context resolve one key, and take no options that "
+                         "choose many conflicts, nor --prefer, --merge or --dry-run"});
+  if (in_bulk && args.has_key && args.key.empty())
+    return report(name, {Errc::invalid, "found an empty key, expected the name of a key"});
   auto cluster = connect(globals, args);
   if (!cluster) return report(name, cluster.error());
+  if (in_bulk) return settle_selected(globals, *cluster, args.in_bulk(false));
   Client& client = cluster->client();
   const std::string place =
-      shell_word(args.key) + (args.field.empty() ? "" : ", field " + shell_word(args.field));
+      shell_word(args.key) + (args.filter.field.empty() ? "" : ", field " + shell_word(args.filter.field));
   // The key may be deleted while the user reads the plan, and must not come back as a hash then.
-  const auto type = args.field.empty() ? Result<crdt::Type>(crdt::Type::none)
-                                       : type_of_key(client, Key(args.key, args.database));
+  const auto type = args.filter.field.empty() ? Result<crdt::Type>(crdt::Type::none)
+                                              : type_of_key(client, Key(args.key, args.database()));
   if (!type) return report(name, type.error());
-  const auto told = args.field.empty() ? client.siblings(args.key) : client.siblings(args.key, args.field);
+  const auto told =
+      args.filter.field.empty() ? client.siblings(args.key) : client.siblings(args.key, args.filter.field);
+  if (!told.done() && told.code == Errc::wrong_type && !names_value && args.filter.field.empty())
+    return settle_selected(globals, *cluster, args.in_bulk(false));
   if (!told.done()) return report(name, place, told.outcome, told.code, told.message);
   const client::Siblings& siblings = told.value;
   if (siblings.values.empty() && !siblings.added)
-    return report(name,
-                  {Errc::not_found, place + (args.field.empty() ? " holds no string" : " does not exist")});
+    return report(name, {Errc::not_found,
+                         place + (args.filter.field.empty() ? " holds no string" : " does not exist")});
   const auto choice = choose(globals, *cluster, args, siblings);
   if (!choice) return report(name, choice.error());
   if (is_settled(siblings) && !args.value)
@@ -365,13 +388,13 @@ int run_resolve(const Globals& globals, const Chosen& args) {
   if (!agreed(globals, args, plan_of(place, choice->value, siblings, resolution->replaces_all)))
     return kFailedStatus;
   Request write;
-  write.key = Key(args.key, args.database);
+  write.key = Key(args.key, args.database());
   write.value = choice->value;
   write.expiry.kind = region::Expiry::Kind::keep;  // The kept value keeps its expiry time.
   Request over_types = write;
   write.op = Op::set_context;
   write.args = {resolution->context};
-  if (!args.field.empty()) write.args.push_back(args.field);
+  if (!args.filter.field.empty()) write.args.push_back(args.filter.field);
   // A losing sibling has its own expiry time, which is restored with it.
   const bool comes_back = choice->kept && choice->kept->what == Hidden::value;
   if (comes_back)
@@ -389,53 +412,62 @@ int run_resolve(const Globals& globals, const Chosen& args) {
 
 }  // namespace
 
-void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
+void register_conflict_actions(CLI::App& conflicts, Globals& globals,
+                               const std::shared_ptr<const ConflictFilter>& outer) {
   const auto add = [&](const char* name, const char* what, int (*run)(const Globals&, const Chosen&)) {
     CLI::App& command = add_command(conflicts, globals, name, what);
     auto args = std::make_shared<Chosen>();
+    args->outer = outer;
     command.add_option("--region", args->region,
                        "Send the request to this region (default: the nearest region)");
     command.callback([&globals, args, run] { globals.exit_status = run(globals, *args); });
     return std::pair(&command, args);
   };
   const auto add_id = [](CLI::App& command, Chosen& args) {
-    command.add_option("ID", args.id, "The conflict's id, or a prefix of the id")->required();
+    return command.add_option("ID", args.id, "The conflict's id, or a prefix of the id");
   };
-  const auto add_yes = [](CLI::App& command, Chosen& args) {
+  const auto add_selection = [](CLI::App& command, Chosen& args, const char* all) {
+    command.add_flag("--all", args.all, all);
+    add_conflict_filter(command, args.filter);
+    command.add_flag("--dry-run", args.dry_run, "Only show what would be done");
     command.add_flag("-y,--yes", args.yes, "Do not ask for confirmation");
   };
   {
-    const auto [command, args] = add("show", "Explain which writes caused a conflict", run_show);
+    const auto [command, args] =
+        add("show", "Explain which writes caused a conflict, and where the values differ", run_show);
     args->only_reads = true;
-    add_id(*command, *args);
+    add_id(*command, *args)->required();
   }
   {
-    const auto [command, args] = add("restore", "Restore the losing value of a conflict", run_restore);
+    const auto [command, args] =
+        add("restore", "Restore the losing value of a conflict, or all lost values that a filter selects",
+            run_restore);
     add_id(*command, *args);
     command->add_option(
         "--as", args->as,
         "Write the value to this new key in the same database, and leave the original key unchanged");
-    add_yes(*command, *args);
+    add_selection(*command, *args, "Select all lost values");
   }
   {
     const auto [command, args] = add("drop", "Delete overwritten values from the conflict journal", run_drop);
-    command->add_option("ID", args->id, "The conflict's id, or a prefix of the id");
-    command->add_option("--prefix", args->prefix, "All records whose key has this prefix");
-    add_database_filter(*command, args->only_in);
-    add_time_option(*command, "--older", args->before_ms,
-                    "All records whose value is older than this time or age, such as 7d");
-    add_yes(*command, *args);
+    add_id(*command, *args);
+    add_selection(*command, *args, "Select all lost values");
   }
   {
-    const auto [command, args] = add(
-        "resolve",
-        "Replace all siblings of a string, field, score or item with one value (default: the winning value)",
-        run_resolve);
-    command->add_option("KEY", args->key, "The key")->required();
-    command->add_option("--field", args->field,
-                        "Resolve this field of a hash, member of a sorted set, or position in a list");
-    command->add_option("--database", args->database, "The key's database number")
-        ->check(CLI::Range(0, kDatabases - 1));
+    const auto [command, args] = add("resolve",
+                                     "Resolve the open conflicts of a key, or all that a filter selects "
+                                     "(default: keep the winning values)",
+                                     run_resolve);
+    command->add_option("KEY", args->key, "The key, which is in database 0 unless you pass --database")
+        ->each([chosen = args](const std::string&) { chosen->has_key = true; });
+    CLI::Option* prefer =
+        command->add_option("--prefer", args->prefer, "Keep the values that this region has written")
+            ->type_name("REGION");
+    command
+        ->add_option("--merge", args->merge,
+                     "Let this shell command merge the values, which it reads and answers as JSON lines")
+        ->type_name("COMMAND")
+        ->excludes(prefer);
     CLI::Option* keep =
         command->add_option("--keep", args->id, "Keep the value of the conflict with this id");
     command
@@ -446,7 +478,7 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
         *command, globals,
         "a causal context from `atoll conflicts --json`, to replace only the listed siblings",
         [chosen = args](const std::string& text) { chosen->context = text; });
-    add_yes(*command, *args);
+    add_selection(*command, *args, "Select all open conflicts");
   }
 }
 

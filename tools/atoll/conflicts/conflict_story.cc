@@ -96,13 +96,23 @@ std::string story_of_lost(const Revision& cluster, const ConflictEntry& entry) {
   const std::string loser = cluster.region_name_of(entry.dot.actor.node), winners = names_text(by);
   const size_t width = std::max(loser.size(), winners.size());
   const bool known = entry.shown_dot.counter > 0 || entry.shown_bytes > 0;
+  const std::string now = known ? "Now " + shown_text(entry) + " is shown there.\n" : "";
   const char* const sum =
       entry.what == Hidden::added
           ? "It is all that its node had counted there: a SET may have been shown a part of it before.\n"
           : "";
+  // The record of an expired value looks like that of an overwritten value with a TTL.
+  constexpr uint64_t kExpiredKeptMs = (7 * 24 + 1) * 3'600'000ULL;  // This allows for clocks that differ.
+  if (entry.until_ms != 0 && entry.until_ms < wall_now_ms() + kExpiredKeptMs)
+    return std::string(sum) + "It was removed in " + winners + " in one of two ways:\n" +
+           "- It expired, because an EXPIRE or HEXPIRE that had not seen it also applied to it.\n"
+           "- If you had given it a TTL of its own, it may have been a losing sibling when its key was "
+           "overwritten\n"
+           "  or deleted.\n" +
+           "The conflict journal keeps it until " + time_of(entry.until_ms) +
+           ". If a restore creates the key, the key expires then.\n" + now;
   return std::string(sum) + "It was a losing sibling when " + winners +
-         " overwrote or deleted the key without having seen it.\n" +
-         (known ? "Now " + shown_text(entry) + " is shown there.\n" : "") + "\n  " + loser +
+         " overwrote or deleted the key without having seen it.\n" + now + "\n  " + loser +
          std::string(width - loser.size(), ' ') + "  --o--x    this conflict\n  " + winners +
          std::string(width - winners.size(), ' ') + "  -----o--> without having seen it\n";
 }

@@ -1,5 +1,7 @@
 #include "tools/atoll/conflicts/conflict_text.h"
 
+#include <algorithm>
+#include <charconv>
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
@@ -14,6 +16,23 @@ using topology::Revision;
 
 std::set<std::string> regions_of(const Revision& cluster, const ConflictEntry& entry) {
   return region::regions_of(entry, [&](NodeNumber node) { return cluster.region_name_of(node); });
+}
+
+bool is_from_region(const Revision& cluster, const ConflictEntry& entry, const std::string& region) {
+  const auto is_there = [&](const Dot& dot) { return cluster.region_name_of(dot.actor.node) == region; };
+  return is_there(entry.dot) || (!entry.lost && std::ranges::any_of(entry.by, is_there));
+}
+
+std::vector<BytesView> items_of_list(BytesView value) {
+  std::vector<BytesView> items;
+  for (size_t colon = value.find(':'); colon != BytesView::npos; colon = value.find(':')) {
+    size_t size = 0;
+    std::from_chars(value.data(), value.data() + colon, size);
+    if (size >= value.size() - colon - 1) break;
+    items.push_back(value.substr(colon + 1, size));
+    value.remove_prefix(colon + size + 2);
+  }
+  return items;
 }
 
 nlohmann::ordered_json conflict_json(const Revision& cluster, const ConflictEntry& entry) {

@@ -17,13 +17,17 @@
 #include <vector>
 
 #include "crdt/base/key_family.h"
+#include "crdt/base/utf8.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/command.h"
-#include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
+#include "tools/atoll/conflicts/conflict_actions.h"
+#include "tools/atoll/conflicts/conflict_difference.h"
+#include "tools/atoll/conflicts/conflict_filter.h"
 #include "tools/atoll/conflicts/conflict_story.h"
+#include "tools/atoll/conflicts/conflict_summary.h"
 #include "tools/atoll/conflicts/conflict_text.h"
 #include "tools/atoll/conflicts/conflict_walk.h"
 #include "tools/atoll/connect/cluster.h"
@@ -37,7 +41,6 @@ namespace {
 using crdt::Hidden;
 using region::ConflictEntry;
 using topology::Revision;
-using Json = nlohmann::ordered_json;
 
 constexpr size_t kIdWidth = 12;
 constexpr size_t kListedMax = 50;
@@ -45,26 +48,12 @@ constexpr size_t kValueWatched = 60;  // --watch prints at most this many charac
 constexpr std::chrono::seconds kWatchEvery{2};
 constexpr size_t kWidthElsewhere = 160;  // the table's width if the output is not a terminal
 
-struct Filter {
-  bool open = false, lost = false, count = false, watch = false;
-  std::string prefix, region;
-  std::optional<uint8_t> database;  // If this is empty, all databases match.
-  std::vector<std::string> between;
-  std::optional<uint64_t> since_ms;  // Values that were written before this time are left out.
-  size_t limit = 0;                  // 0 means that --limit was not given.
+struct Filter : ConflictFilter {
+  bool count = false, watch = false;
+  std::string region;
+  std::vector<std::string> by;
+  size_t limit = 0;  // 0 means that --limit was not given.
 };
-
-bool is_wanted(const Revision& names, const Filter& args, const ConflictEntry& entry) {
-  if (args.open != args.lost && args.lost != entry.lost) return false;
-  if (args.database.value_or(entry.key.database()) != entry.key.database()) return false;
-  if (!entry.key.starts_with(args.prefix)) return false;
-  // Most types record no time.
-  if (entry.wall_ms > 0 && entry.wall_ms < args.since_ms.value_or(0)) return false;
-  if (args.between.empty()) return true;
-  const std::set<std::string> regions = regions_of(names, entry);
-  return std::all_of(args.between.begin(), args.between.end(),
-                     [&](const std::string& name) { return regions.contains(name); });
-}
 
 // Sorts the newest conflicts first, and conflicts without a time last.
 bool is_before(const ConflictEntry& a, const ConflictEntry& b) {
@@ -147,6 +136,19 @@ std::string shown_cell(const ConflictEntry& entry) {
   return shell_word(entry.shown) + (entry.shown_bytes > entry.shown.size() ? "…" : "");
 }
 
+// Leaves out the common beginning of two values, if a cell of this width would end before they differ.
+ConflictEntry from_difference(ConflictEntry entry, size_t characters) {
+  const size_t at = first_difference(entry.shown, entry.value), before = characters / 3;
+  if (entry.what != Hidden::value || at + before < characters || entry.shown == entry.value) return entry;
+  const size_t skipped = utf8_beginning(entry.value, at - before).size();
+  for (auto [text, bytes] :
+       {std::pair(&entry.value, &entry.value_bytes), {&entry.shown, &entry.shown_bytes}}) {
+    text->replace(0, skipped, "...");
+    *bytes = *bytes + 3 - skipped;
+  }
+  return entry;
+}
+
 void print_table(const Revision& names, const std::vector<ConflictEntry>& entries) {
   constexpr size_t kFixed = kIdWidth + 4 + 9 + 20 + 14;  // the widths of id, state, type, when, and the gaps
   size_t regions = 7;
@@ -154,7 +156,8 @@ void print_table(const Revision& names, const std::vector<ConflictEntry>& entrie
     regions = std::max(regions, names_text(regions_of(names, entry)).size());
   const size_t rest = std::max<size_t>(30, width() - std::min(width(), kFixed + regions)) / 3;
   Table table({{"id"}, {"state"}, {"type"}, {"when"}, {"regions"}, {"key"}, {"shown"}, {"not shown"}});
-  for (const ConflictEntry& entry : entries) {
+  for (const ConflictEntry& listed : entries) {
+    const ConflictEntry entry = from_difference(listed, rest);
     std::string key = shell_word(entry.key.bytes());
     if (entry.in_field && entry.item_of != crdt::Type::extents) key += " " + shell_word(entry.field);
     key += database_option(entry.key.database());
@@ -165,57 +168,16 @@ void print_table(const Revision& names, const std::vector<ConflictEntry>& entrie
   table.print(std::cout);
 }
 
-// Counts conflicts by key prefix, which ends at the first ':' or '/', and by the regions involved.
-class Totals {
- public:
-  void add(const Revision& names, const ConflictEntry& entry) {
-    const Bytes& key = entry.key.bytes();
-    const size_t end = key.find_first_of(":/");
-    const std::string prefix = end == Bytes::npos ? "" : key.substr(0, end + 1);
-    auto& [open, lost] = totals_[{prefix, names_text(regions_of(names, entry))}];
-    ++(entry.lost ? lost : open);
-    ++(entry.lost ? lost_ : open_);
+// --open and --lost select the totals in the first line of text. Without them, both totals are printed.
+void print_counts(const Globals& globals, const Filter& args, const ConflictSummary& summary) {
+  if (globals.json) {
+    std::cout << summary.json().dump() << "\n";
+    return;
   }
-  // `open` and `lost` select the totals in the first line of text. If neither is set, both are printed.
-  void print(bool json, bool open, bool lost) const {
-    if (json) {
-      Json out = {{"open", open_}, {"lost", lost_}, {"by", Json::array()}};
-      for (const auto& [name, count] : totals_) {
-        Json one;
-        put_bytes(one, "prefix", name.first);
-        one["regions"] = name.second;
-        one["open"] = count.first;
-        one["lost"] = count.second;
-        out["by"].push_back(std::move(one));
-      }
-      std::cout << out.dump() << "\n";
-      return;
-    }
-    const std::string both = open == lost ? ", " : "";
-    std::cout << (open || !lost ? std::to_string(open_) + " open" : "") << both
-              << (lost || !open ? std::to_string(lost_) + " lost" : "") << "\n";
-    if (totals_.empty()) return;
-    using Align = Table::Align;
-    Table table({{"prefix"}, {"regions"}, {"open", Align::right}, {"lost", Align::right}});
-    for (const auto& [name, count] : totals_)
-      table.add({name.first.empty() ? "(none)" : shell_word(name.first), name.second,
-                 std::to_string(count.first), std::to_string(count.second)});
-    table.print(std::cout);
-  }
-
- private:
-  std::map<std::pair<std::string, std::string>, std::pair<size_t, size_t>> totals_;
-  size_t open_ = 0, lost_ = 0;
-};
-
-// Returns an error message if --between names an unknown region, and "" otherwise.
-std::string check_regions(const Revision& names, const Filter& args) {
-  const std::vector<topology::Region>& regions = names.file.regions;  // This includes removed regions.
-  const std::string known = joined(regions, &topology::Region::name);
-  for (const std::string& name : args.between)
-    if (std::ranges::count(regions, name, &topology::Region::name) == 0)
-      return "--between: found \"" + name + "\", expected two of " + known;
-  return "";
+  std::cout << (args.open || !args.lost ? std::to_string(summary.open()) + " open" : "")
+            << (args.open == args.lost ? ", " : "")
+            << (args.lost || !args.open ? std::to_string(summary.lost()) + " lost" : "") << "\n";
+  summary.print_table(std::cout);
 }
 
 int list(const Globals& globals, const Filter& args, const Cluster& cluster, const Revision& names) {
@@ -223,9 +185,9 @@ int list(const Globals& globals, const Filter& args, const Cluster& cluster, con
   const bool streams = globals.json && !args.count && args.limit == 0;
   const size_t limit = args.limit > 0 ? args.limit : kListedMax;
   Newest newest(limit, args.limit == 0);
-  Totals totals;
+  ConflictSummary totals(args.by.empty() ? std::vector<std::string>{"prefix", "regions"} : args.by);
   const auto whole = ConflictWalk::run(client, names.file, client.region(), [&](ConflictEntry&& entry) {
-    if (!is_wanted(names, args, entry)) return;
+    if (!args.matches(names, entry)) return;
     if (args.count)
       totals.add(names, entry);
     else if (streams)
@@ -235,7 +197,7 @@ int list(const Globals& globals, const Filter& args, const Cluster& cluster, con
   });
   if (!whole) return report("conflicts", whole.error());
   if (args.count) {
-    totals.print(globals.json, args.open, args.lost);
+    print_counts(globals, args, totals);
   } else if (!streams) {
     const size_t all = newest.all();
     const std::vector<ConflictEntry> entries = newest.take();
@@ -265,7 +227,7 @@ int watch(const Globals& globals, const Filter& args, Cluster cluster) {
     std::set<std::string> now;
     const auto whole = ConflictWalk::run(
         cluster.client(), names.file, cluster.client().region(), [&](ConflictEntry&& entry) {
-          if (!is_wanted(names, args, entry)) return;
+          if (!args.matches(names, entry)) return;
           const std::string name = entry.id + (entry.lost ? " lost" : " open");
           now.insert(name);
           if (first || known.contains(name)) return;
@@ -303,8 +265,7 @@ int run_conflicts(const Globals& globals, const Filter& args) {
   auto cluster = Cluster::open(*known, options_for({.region = args.region}));
   if (!cluster) return report("conflicts", cluster.error());
   const Revision names = cluster->latest_revision();
-  if (const std::string wrong = check_regions(names, args); !wrong.empty())
-    return report("conflicts", {Errc::invalid, wrong});
+  if (const Status valid = args.check(names); !valid) return report("conflicts", valid.error());
   if (args.watch) return watch(globals, args, std::move(*cluster));
   return list(globals, args, *cluster, names);
 }
@@ -318,24 +279,28 @@ void register_conflicts(CLI::App& app, Globals& globals) {
   auto args = std::make_shared<Filter>();
   command.add_flag("--open", args->open, "Only unresolved siblings");
   command.add_flag("--lost", args->lost, "Only values that were overwritten unseen");
-  command.add_option("--prefix", args->prefix, "Only keys with this prefix");
-  add_database_filter(command, args->database);
-  command.add_option("--between", args->between, "Only conflicts between writes of these two regions")
-      ->expected(2)
-      ->type_name("REGION");
-  add_time_option(command, "--since", args->since_ms,
-                  "Only values written since this age or time, or at an unknown time");
+  add_conflict_filter(command, *args);
   command
       .add_option(
           "--limit", args->limit,
           "Show this many of the newest conflicts (default: 50; with --json, all conflicts, unsorted)")
       ->check(CLI::Range(size_t{1}, size_t{1'000'000}));
   command.add_flag("--count", args->count, "Print counts by key prefix and by regions");
+  command.add_option("--by", args->by, "Print counts by these columns: " + joined(ConflictSummary::kColumns))
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->type_name("COLUMNS")
+      ->check([](const std::string& column) {
+        return std::ranges::contains(ConflictSummary::kColumns, column)
+                   ? std::string()
+                   : "found \"" + column + "\", expected some of " + joined(ConflictSummary::kColumns);
+      });
   command.add_flag("--watch", args->watch, "Print new conflicts as they occur, until Ctrl-C");
   command.add_option("--region", args->region,
                      "Send the request to this region (default: the nearest region)");
-  register_conflict_actions(command, globals);
+  register_conflict_actions(command, globals, args);
   command.callback([&command, &globals, args] {
+    args->count = args->count || !args->by.empty();
     if (command.get_subcommands().empty()) globals.exit_status = run_conflicts(globals, *args);
   });
 }

@@ -24,12 +24,13 @@ Error why(const region::Response& response) {
 
 }  // namespace
 
-Status walk_partitions(client::Client& client, const Placement& placement, RegionId region, region::Op op,
-                       const PageVisit& visit, uint8_t database) {
+Status walk_partitions(client::Client& client, const Placement& placement, RegionId region,
+                       const region::Request& listing, const PageVisit& visit) {
   Calls calls(client);
   const std::function<void(uint32_t, const Bytes&)> ask = [&](uint32_t partition, const Bytes& place) {
-    region::Request request{.op = op, .args = {place}, .deadline_ms = kDeadlineMs};
-    request.key.move_to(database);
+    region::Request request = listing;
+    request.args = {place};
+    request.deadline_ms = kDeadlineMs;
     calls.start(std::move(request), region, [&, partition](region::Response&& page) -> Status {
       if (page.outcome != region::Outcome::done) return why(page);
       const BytesView next = page.value;

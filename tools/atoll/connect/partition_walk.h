@@ -11,9 +11,9 @@ namespace atolldb::tools {
 
 using PageVisit = std::function<Status(region::Response&&)>;
 
-// `op`: keys, those of `database`, or conflicts. Visits each page once, on the caller's thread, those of a
-// partition in the order of their keys' hashes. The first error ends it.
-Status walk_partitions(client::Client& client, const Placement& placement, RegionId region, region::Op op,
-                       const PageVisit& visit, uint8_t database = 0);
+// `listing` asks for keys or conflicts, and has no cursor yet. Visits each page once, on the caller's thread,
+// those of a partition in the order of their keys' hashes. The first error ends it.
+Status walk_partitions(client::Client& client, const Placement& placement, RegionId region,
+                       const region::Request& listing, const PageVisit& visit);
 
 }  // namespace atolldb::tools

@@ -25,9 +25,10 @@ struct KeyArgs {
   int64_t start = 0, stop = -1;         // The indexes or ranks of a range.
   std::optional<std::string> min, max;  // The scores of a range.
   client::RangeOrder order;
-  uint64_t lives_ms = 0;     // This is the TTL, or 0 for none.
-  bool raw = false;          // Only the value's bytes are printed.
-  bool reads_input = false;  // Standard input is the last argument.
+  uint64_t lives_ms = 0;      // This is the TTL, or 0 for none.
+  bool raw = false;           // Only the value's bytes are printed.
+  bool reads_input = false;   // Standard input is the last argument.
+  bool with_journal = false;  // A delete also drops the key's conflict journal.
   Whom whom;
 };
 
@@ -98,6 +99,10 @@ class KeyCommand {
     add_write_quorum(command_, args_->whom.quorum);
     command_.add_flag("--stdin", args_->reads_input, "Add all of standard input as the last argument");
     return *this;
+  }
+  void journal() {
+    command_.add_flag("--journal", args_->with_journal,
+                      "Also drop the keys' lost values from the conflict journal");
   }
   void raw() {
     command_.add_flag("--raw", args_->raw, "Print only the value's bytes, without a trailing newline");

@@ -20,6 +20,7 @@
 #include "crdt/base/base64.h"
 #include "crdt/base/utf8.h"
 #include "crdt/bits/sketch.h"
+#include "region/request/request_conflict.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/times.h"
@@ -134,14 +135,43 @@ int run_siblings(Caller& client, const Globals& globals, const KeyArgs& args) {
   return found ? 0 : kFailedStatus;
 }
 
+// Returns the number of dropped records. The delete has journalled the key's siblings, so this comes second.
+Reply<int64_t> drop_journal(Caller& client, const std::string& key) {
+  const auto run = [&client](region::Request&& request) {
+    request.deadline_ms = 0;
+    const auto take = [](region::Response& response, region::Response& out) { out = response; };
+    return client.run(client::Call<region::Response>{std::move(request), take});
+  };
+  Reply<region::Response> reply = run({.op = region::Op::conflicts, .key = Key(key, 0)});
+  if (reply.done() && !reply.value.found)
+    return {region::Outcome::rejected, 0, Errc::unavailable, "the index of conflicts is being built"};
+  region::Request drop{.op = region::Op::drop_lost};
+  for (const Bytes& listed : reply.value.values) {
+    const auto entry = region::decode_conflict(listed);
+    if (!entry) return {region::Outcome::rejected, 0, entry.error().code, entry.error().message};
+    drop.key = entry->key;
+    if (entry->lost) drop.args.push_back(entry->id);
+  }
+  if (!drop.args.empty()) reply = run(std::move(drop));
+  return {reply.outcome, reply.value.number, reply.code, reply.message};
+}
+
 int run_del(Caller& client, const Globals& globals, const KeyArgs& args) {
   int64_t deleted = 0;
   int status = 0;
   for (const std::string& key : args.keys) {
-    const Reply<int64_t> reply = client.del(key);
+    Reply<int64_t> reply = client.del(key);
     deleted += reply.value;
+    Json more{{"deleted", reply.value}};
+    if (args.with_journal && reply.done()) {
+      const Reply<int64_t> dropped = drop_journal(client, key);
+      more["dropped"] = dropped.value;
+      if (!dropped.done())
+        reply = {region::Outcome::unknown, 0, dropped.code,
+                 "the key is deleted, but its journal may remain, so repeat the command: " + dropped.message};
+    }
     if (globals.json)
-      status = std::max(status, tell("del", globals, key, reply, {{"deleted", reply.value}}, ""));
+      status = std::max(status, tell("del", globals, key, reply, more, ""));
     else if (!reply.done())
       status = std::max(status, report("del", printable_name(key), reply.outcome, reply.code, reply.message));
   }
@@ -270,7 +300,8 @@ void register_strings(const KeyCommands& add) {
   add.read("siblings", "Print all concurrent values of a key, and the context that identifies them",
            run_siblings);
   KeyCommand(add.app, add.globals, "del", false, "Delete keys, and print how many existed", run_del)
-      .required("KEYS", &KeyArgs::keys, "The keys");
+      .required("KEYS", &KeyArgs::keys, "The keys")
+      .journal();
 }
 
 void register_expiry(const KeyCommands& add) {

@@ -52,8 +52,10 @@ int list_keys(const Globals& globals, const KeysAsked& asked) {
     // The listing stops if the reader has closed the pipe, as `| head` does.
     return std::cout ? ok() : Status(Error{Errc::io, "standard output is closed"});
   };
-  const Status walked = walk_partitions(**client, known->topology().placement, (*client)->region(),
-                                        region::Op::keys, take, asked.whom.database);
+  region::Request listing{.op = region::Op::keys};
+  listing.key.move_to(asked.whom.database);
+  const Status walked =
+      walk_partitions(**client, known->topology().placement, (*client)->region(), listing, take);
   if (!walked) return report("keys", walked.error());
   if (asked.count) std::cout << found << "\n";
   return 0;
