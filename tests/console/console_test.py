@@ -117,6 +117,37 @@ class Short(BrowserTest):
             self.assertGreater(len(requested), 5)
             self.assertEqual([url for url in requested if not url.startswith(proxy.address + Proxy.PREFIX)], [])
 
+    def test_all_conflicts_of_a_prefix_are_resolved_and_a_later_write_stays(self):
+        browser = self.browser
+        with Cluster(regions="eu,us", nodes=1) as self.cluster:
+            self.cluster.cut("eu", "us")
+            for region in ("eu", "us"):
+                for key in ("cart:1", "cart:2", "other"):
+                    self.redis(region + "-1", "SET", key, region)
+                self.redis(region + "-1", "HSET", "cart:3", "plan", region)
+            self.cluster.heal()
+            self.cluster.atoll("digest", "--wait", "60")
+            self.open("#/conflicts?prefix=cart:")
+            browser.wait_for("Losing value")
+            browser.press("All open conflicts")
+            browser.wait_for("Resolve 3 open conflicts?", "dialog[open] h2")
+            self.assertEqual(browser.texts("dialog td"), ["field", "1", "string", "2"])
+            self.redis("eu-1", "ATOLL.SET", "cart:2", "later", self.redis("eu-1", "ATOLL.CONTEXT", "cart:2"))
+            browser.tab_to("prefer")
+            browser.type(Keys.ARROW_DOWN)
+            browser.press("Resolve")
+            browser.wait_for("Resolved 2 of 3 conflicts", "#toast")
+            browser.errors()  # The browser logs the refusal.
+            self.assertEqual(self.redis("eu-1", "MGET", "cart:1", "cart:2", "other"), [b"eu", b"later", b"us"])
+            self.assertEqual(self.redis("eu-1", "HGET", "cart:3", "plan"), b"eu")
+            browser.go("#/conflicts")
+            browser.wait_for("other", "h2")
+            self.confirm("All open conflicts", "Resolve")
+            browser.wait_for("Resolved 1 of 1 conflict.", "#toast")
+            listed = self.http().get("/v1/conflicts").json()["conflicts"]
+            self.assertEqual(sorted((one["key"], one["state"], one["value"]) for one in listed),
+                             [("cart:1", "lost", "us"), ("cart:3", "lost", "us"), ("other", "lost", "eu")])
+
     def test_links_show_their_round_trip_lag_and_limit(self):
         with SimulatedNode(REGIONS[:3], 3) as node:
             node.links = {("eu", "us"): {"unacknowledged_ms": 29_000, "round_trip_ms": 190, "limit": "link"},

@@ -1,4 +1,4 @@
-// Shows conflicting values side by side. Its three actions are the only writes that the console makes.
+// Shows conflicting values side by side. conflicts_bulk.js resolves many conflicts at once.
 
 const conflictForm = { prefix: "", state: "" };
 let conflictPlace = { ...conflictForm };
@@ -242,6 +242,12 @@ function conflictsView() {
   return [
     !data.complete &&
       notice("note", "The region is still building its index of conflicts, so this list may lack some."),
+    data.conflicts.some(({ state, key }) => state === "open" && may("write", key)) &&
+      h(
+        "p",
+        null,
+        button("All open conflicts: resolve\u2026", () => askToSettle(conflictPlace.prefix)),
+      ),
     h("div.stack", null, groupConflicts(data.conflicts).map(conflictView)),
     !data.conflicts.length &&
       h(

@@ -180,6 +180,7 @@ type Conflict = {
   state: "open" | "lost";
   type: string;
   context?: string;
+  seen?: string;
   value: Bytes;
   value_bytes: number;
   region: string;
