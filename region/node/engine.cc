@@ -342,10 +342,10 @@ class Engine::Impl {
       response = region::rejected(forgotten.error());
   }
   void answer_moved_data(const region::Request& request, region::Response& response) {
-    response = read_moved_data(node, request.value);
+    response = read_moved_data(node, request);
   }
-  void end_moved_data(const region::Request& /*request*/, region::Response& /*response*/) {
-    drop_moved_data(node);
+  void end_moved_data(const region::Request& request, region::Response& /*response*/) {
+    drop_moved_data(node, request);
   }
   void repair_time(const region::Request& /*request*/, region::Response& response) {
     const Result<uint64_t> ms = node.repair_time();

@@ -8,6 +8,7 @@
 #include "region/core/operations/replies.h"
 #include "region/core/replica/transaction_record.h"
 #include "region/request/request_backup.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::node {
 namespace {
@@ -26,13 +27,36 @@ uint64_t time_of_region(const std::vector<std::pair<RegionId, uint64_t>>& times,
   return at != times.end() ? at->second : 0;
 }
 
-void end_repairs_if(region::Node& node, const auto& has_ended) {
+// No log record says that a repair has ended, so a checkpoint has to keep a replay from making its copies
+// again.
+void end_repair(region::Node& node, RegionId origin) {
   region::KeptRows& kept = node.rows().kept();
-  for (const auto& [origin, since_ms] : region::KeptRows::Repairs(kept.repairs())) {
-    if (!has_ended(origin, since_ms)) continue;
-    for (const auto& [id, partition] : node.partitions()) partition->forget_moves_of(origin);
-    kept.end_repair(origin);
-  }
+  if (kept.repairs().at(origin).stored.has_rows) node.journal().store.want_checkpoint();
+  for (const auto& [id, partition] : node.partitions()) partition->forget_moves_of(origin);
+  kept.end_repair(origin);
+}
+
+void tidy_copies(region::Node& node) {
+  if (!node.rows().kept().is_untidy() || !node.state().store.has_reserve()) return;
+  storage::Batch batch;
+  node.rows().kept().tidy(batch);
+  if (!batch.empty()) node.journal().commit_from_reserve(std::move(batch));
+}
+
+// Returns the repair of the given-up region with this id in decimal, or null.
+const region::KeptRepair* find_due_repair(const region::NodeState& state, BytesView id) {
+  for (const auto& [origin, repair] : state.held.rows.kept().repairs())
+    if (std::to_string(raw(origin)) == id && is_given_up(state, origin)) return &repair.stored;
+  return nullptr;
+}
+
+region::Response describe_repair(const region::Node& node, const region::KeptRepair& repair) {
+  const region::NodeState& state = node.state();
+  const auto has_records = [&state](const auto& one) { return has_departed_records(state, *one.second); };
+  if (!is_gone(state, repair.origin) || state.held.rows.kept().is_watching() ||
+      std::ranges::any_of(node.partitions(), has_records))
+    return region::rejected(Errc::unavailable, "this node still settles the updates of the given-up region");
+  return {.value = region::encode_versioned(region::KeptRepair::kVersion, repair)};
 }
 
 }  // namespace
@@ -43,38 +67,32 @@ void tend_moved_data(region::Node& node, const wan::Shipments& shipments) {
   region::KeptRows& kept = node.rows().kept();
   const region::NodeState& state = node.state();
   const auto unordered_ms = shipments.unordered_until_ms();
-  if (state.own.joining || (unordered_ms.empty() && kept.repairs().empty() && !kept.has_rows())) return;
+  if (state.own.joining || (unordered_ms.empty() && kept.repairs().empty() && !kept.is_untidy())) return;
   const auto shipped_ms = shipments.until_ms(state.topology.placement.partitions);
   for (const auto& [origin, until_ms] : unordered_ms)
     if (until_ms >= time_of_region(shipped_ms, origin) && state.is_present(origin) &&
         !kept.repairs().contains(origin))
       kept.note_repair(origin);
   kept.date_repairs(state.agreed_time_ms());
-  end_repairs_if(node, [&](RegionId origin, uint64_t since_ms) {
-    if (is_given_up(state, origin)) return false;
-    return is_gone(state, origin) || canary("moved_data_goes_early") ||
-           time_of_region(shipped_ms, origin) > std::max(since_ms, time_of_region(unordered_ms, origin));
-  });
-  if (!state.store.has_reserve()) return;
-  storage::Batch batch;
-  kept.tidy(batch);
-  if (!batch.empty()) node.journal().commit_from_reserve(std::move(batch));
+  const auto has_ended = [&](const auto& one) {
+    const auto& [origin, repair] = one;
+    return !is_given_up(state, origin) &&
+           (is_gone(state, origin) || canary("moved_data_goes_early") ||
+            time_of_region(shipped_ms, origin) >
+                std::max(repair.since_ms, time_of_region(unordered_ms, origin)));
+  };
+  if (const auto ended = std::ranges::find_if(kept.repairs(), has_ended); ended != kept.repairs().end())
+    end_repair(node, ended->first);
+  tidy_copies(node);
 }
 
-region::Response read_moved_data(region::Node& node, BytesView cursor) {
+region::Response read_moved_data(const region::Node& node, const region::Request& request) {
   const region::NodeState& state = node.state();
-  const region::KeptRows& kept = node.rows().kept();
-  bool is_due = false, is_settling = kept.is_watching();
-  for (const RegionId origin : std::views::keys(kept.repairs())) {
-    if (!is_given_up(state, origin)) continue;
-    is_due = true;
-    is_settling = is_settling || !is_gone(state, origin);
-  }
-  if (!is_due) return {};
-  const auto has_records = [&state](const auto& one) { return has_departed_records(state, *one.second); };
-  if (cursor.empty() && (is_settling || std::ranges::any_of(node.partitions(), has_records)))
-    return region::rejected(Errc::unavailable, "this node still settles the updates of the given-up region");
-  auto page = kept.read(cursor, state.topology.placement, state.data_time_ms());
+  const region::KeptRepair* repair = find_due_repair(state, request.value);
+  if (repair == nullptr) return {};
+  if (request.args.empty()) return describe_repair(node, *repair);
+  auto page = state.held.rows.kept().read(*repair, request.args.front(), state.topology.placement,
+                                          state.data_time_ms());
   if (!page) return region::rejected(page.error());
   region::Response response{.value = std::move(page->next)};
   for (crdt::Piece& piece : page->pieces) {
@@ -84,17 +102,11 @@ region::Response read_moved_data(region::Node& node, BytesView cursor) {
   return response;
 }
 
-// No log record says that the copies are dropped, so a checkpoint has to keep a replay from making them
-// again.
-void drop_moved_data(region::Node& node) {
-  const region::NodeState& state = node.state();
-  const size_t before = node.rows().kept().repairs().size();
-  end_repairs_if(node, [&state](RegionId origin, uint64_t) { return is_gone(state, origin); });
-  if (node.rows().kept().repairs().size() == before || !state.store.has_reserve()) return;
-  storage::Batch batch;
-  node.rows().kept().tidy(batch);
-  node.journal().commit_from_reserve(std::move(batch));
-  state.journal.store.want_checkpoint();
+void drop_moved_data(region::Node& node, const region::Request& request) {
+  const region::KeptRepair* repair = find_due_repair(node.state(), request.value);
+  if (repair == nullptr || !is_gone(node.state(), repair->origin)) return;
+  end_repair(node, repair->origin);
+  tidy_copies(node);
 }
 
 }  // namespace atolldb::node

@@ -11,7 +11,7 @@ namespace atolldb::node {
 void tend_moved_data(region::Node& node, const wan::Shipments& shipments);
 
 // These two are the handlers of Op::moved_data and Op::drop_moved_data.
-region::Response read_moved_data(region::Node& node, BytesView cursor);
-void drop_moved_data(region::Node& node);
+region::Response read_moved_data(const region::Node& node, const region::Request& request);
+void drop_moved_data(region::Node& node, const region::Request& request);
 
 }  // namespace atolldb::node

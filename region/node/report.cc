@@ -412,12 +412,12 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const region::Memory::Needs needs = node.recovery_needs();
   json awaited_nodes = json::array();
   for (const NodeNumber number : needs.nodes) awaited_nodes.push_back(state.name_of(number));
-  json moved_data = json::object();
-  const region::KeptRows& kept = state.held.rows.kept();
-  for (const auto& [origin, since_ms] : kept.repairs()) {
-    const char* const with_rows = state.is_present(origin) ? "kept" : "due";
-    moved_data[state.revision.file.region(origin).name] = kept.has_rows() ? with_rows : "none";
-  }
+  json moved_data = json::array();
+  for (const auto& [origin, repair] : state.held.rows.kept().repairs())
+    moved_data.push_back({{"region", state.revision.file.region(origin).name},
+                          {"id", raw(origin)},
+                          {"has_copies", repair.stored.has_rows},
+                          {"has_left", !state.is_present(origin)}});
   json status{
       {"node", state.name_of(state.self)},
       {"region", state.home().name},

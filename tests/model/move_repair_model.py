@@ -9,7 +9,8 @@ at any moment. The model explores every order of these steps, and checks:
 - While the origin lives, every copy is dropped in the end.
 
 The model takes from moved_data_model.py that a hop is an addition, and then a removal whose prerequisite is that
-addition. An update's number is its time. Each condition is then left out in turn.
+addition. The two arrive together if the hop stays within its partition. An update's number is its time.
+Each condition is then left out in turn.
 """
 
 import sys
@@ -22,9 +23,11 @@ SCENARIOS = {
     "chain": (0, 1, 2),
     "long chain": (0, 1, 2, 3),
     "return": (0, 1, 0, 2),
+    "inner hops": (0, 0, 1, 1, 2),
 }
 MUTATIONS = {
     "a sync keeps nothing": "one hop",
+    "a sync keeps nothing of a hop within its partition": "inner hops",
     "a stream trusts a prerequisite that a sync has brought": "chain",
     "a copy goes when the updates before it have arrived": "chain",
 }
@@ -51,9 +54,21 @@ class Repair:
     def holds(self, arrived: FrozenSet[int], hop: int) -> bool:
         return (hop == 0 or 2 * hop - 2 in arrived) and 2 * hop + 1 not in arrived
 
-    def take(self, s: State, updates: FrozenSet[int], keeps: bool) -> State:
-        removes = any(update % 2 == 1 and self.holds(s.arrived, update // 2) for update in updates)
-        return s._replace(arrived=s.arrived | updates, kept_at=s.made if keeps and removes else s.kept_at)
+    def is_inner(self, update: int) -> bool:
+        return self.path[update // 2] == self.path[update // 2 + 1]
+
+    def take(self, s: State, updates: FrozenSet[int], watched: FrozenSet[int]) -> State:
+        """The region keeps a copy if one of the `watched` updates removes the item."""
+        keeps = any(update % 2 == 1 and self.holds(s.arrived, update // 2) for update in watched)
+        return s._replace(arrived=s.arrived | updates, kept_at=s.made if keeps else s.kept_at)
+
+    def sync(self, s: State, lacking: FrozenSet[int]) -> State:
+        leaving = frozenset(update for update in lacking if update % 2 == 1 and not self.is_inner(update))
+        if not leaving:
+            return self.take(s, lacking, frozenset())
+        watched = {"a sync keeps nothing": frozenset(),
+                   "a sync keeps nothing of a hop within its partition": leaving}.get(self.mutation, lacking)
+        return self.take(s, lacking, watched)._replace(unordered=s.unordered | lacking, unordered_until=s.made)
 
     def arrivals(self, s: State, partition: int) -> Iterator[Tuple[str, State]]:
         lacking = frozenset(update for update in range(s.made) if self.partition_of(update) == partition) - s.arrived
@@ -61,17 +76,16 @@ class Repair:
             return
         first = min(lacking)
         if first % 2 == 0 or first - 1 in s.arrived:
+            updates = frozenset({first, first + 1} if self.is_inner(first) else {first})
             trusts = self.mutation == "a stream trusts a prerequisite that a sync has brought"
-            yield f"work: {first} arrives", self.take(s, frozenset({first}), first - 1 in s.unordered and not trusts)
-        synced = self.take(s, lacking, self.mutation != "a sync keeps nothing")
-        if any(update % 2 == 1 for update in lacking):
-            synced = synced._replace(unordered=s.unordered | lacking, unordered_until=s.made)
-        yield f"sync {partition}", synced
+            is_watched = first % 2 == 1 and first - 1 in s.unordered and not trusts
+            yield f"work: {first} arrives", self.take(s, updates, updates if is_watched else frozenset())
+        yield f"sync {partition}", self.sync(s, lacking)
 
     def moves(self, s: State) -> Iterator[Tuple[str, State]]:
         require(s.kept_at > 0 or any(self.holds(s.arrived, hop) for hop in range(len(self.path))), "the item is lost")
         if s.made < self.updates:
-            yield f"work: commit {s.made}", s._replace(made=s.made + 1)
+            yield f"work: commit {s.made}", s._replace(made=s.made + (2 if self.is_inner(s.made) else 1))
         for partition in sorted(set(self.path)):
             yield from self.arrivals(s, partition)
         is_hasty = self.mutation == "a copy goes when the updates before it have arrived"

@@ -432,7 +432,7 @@ Exchanges::Step Exchanges::fill(Partition& partition, Serving& serving, uint64_t
     step = sequence_of(out.cursor) != 0 ? fill_from_backlog(partition, serving, out, held)
                                         : fill_entries(partition, serving, out, held);
   out.next = held.next;
-  if (step == Step::done && out.last) out.moved_keys = partition.moved_keys();
+  if (step == Step::done && out.last) out.moved_keys = partition.moved_keys_for_sync();
   if (step != Step::done || !out.last || !local) return step;  // The remaining fields stay within the region.
   out.committed = partition.commits.committed();
   out.stamp = partition.stamp();

@@ -191,7 +191,7 @@ Status NodeDisk::restore_meta() {
     if (Bytes record; journal_.store.get_meta(key, record) == storage::Found::yes)
       if (Status replayed = replay({}, record); !replayed) return replayed;
   if (node_.revision.number > 0) hold_kept();
-  held_.rows.kept().restore();
+  if (Status restored = held_.rows.kept().restore(); !restored) return restored;
   const std::vector<storage::Batch::Range> lost = node_.store.rows_damaged();
   for (auto& [id, partition] : partitions_.all()) {
     Bytes bytes;

@@ -25,26 +25,25 @@ class MovedKeys {
     }
     if (latest_.size() >= kKeysMax && !latest_.contains({key.hash, key.dot.actor}))
       key.hash = MovedKey::kAnyHash;
-    uint64_t& counter = latest_[{key.hash, key.dot.actor}];
-    counter = std::max(counter, key.dot.counter);
+    MovedKey& latest = latest_[{key.hash, key.dot.actor}];
+    if (key.dot.counter >= latest.dot.counter) latest = key;
   }
 
   // Returns whether any key has been erased.
   bool erase_if(const auto& selects) {
-    const auto is_selected = [&](const auto& one) { return selects(Dot{one.first.second, one.second}); };
-    return std::erase_if(latest_, is_selected) > 0;
+    return std::erase_if(latest_, [&](const auto& one) { return selects(one.second.dot); }) > 0;
   }
 
   // Appends the keys whose updates are not in `finished`.
   void list(std::vector<MovedKey>& out, const crdt::DotSet& finished = {}) const {
-    for (const auto& [key, counter] : latest_)
-      if (const Dot dot{key.second, counter}; !finished.contains(dot)) out.push_back({key.first, dot});
+    for (const auto& [name, key] : latest_)
+      if (!finished.contains(key.dot)) out.push_back(key);
   }
 
  private:
   static constexpr size_t kAddsBetweenPrunings = 16;
 
-  std::map<std::pair<uint64_t, Actor>, uint64_t> latest_;
+  std::map<std::pair<uint64_t, Actor>, MovedKey> latest_;
   size_t added_ = 0;
 };
 

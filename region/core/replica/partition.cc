@@ -150,7 +150,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
       !is_held && record.verdict == Verdict::none && is_fresh(delta.dot(), record.epoch, record.stamp);
   raise_stamp(entry.stamp);
   last_changes.note(delta, entry.stamp);
-  note_move(delta, entry.delta);
+  note_move(delta, entry.delta, entry.stamp);
   const SharedBytes shared = is_shared ? share_logged_update(batch) : SharedBytes();
   if (!waits) {
     if (is_held) conditional.remove(held);
@@ -447,7 +447,7 @@ void Partition::erase_all(storage::Batch& batch) {
   backlog.clear();  // Otherwise the backlog would keep sending erased updates, and wait for their commit.
   progress_order.restart();
   remote.forget_watermarks();
-  own_moves_ = foreign_moves_ = {};
+  own_moves_ = inner_moves_ = foreign_moves_ = {};
   unordered_.clear();
   end_watches();
 }

@@ -309,7 +309,7 @@ class Partition {
 
   // Returns the keys that a sync has to name: those of this region's unconfirmed moves, and those of the
   // moves that an unfinished repair has brought.
-  std::vector<MovedKey> moved_keys() const;
+  std::vector<MovedKey> moved_keys_for_sync() const;
   void take_moved_keys(const std::vector<MovedKey>& keys);
   // From watch_sync() until end_watches(), the node keeps what the moved keys lose.
   void watch_sync();
@@ -388,7 +388,9 @@ class Partition {
   bool carry_out_plain(const Epoch& judged, const PlainWrite& write);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys);
   void erase_all(storage::Batch& batch);
-  void note_move(const crdt::Delta& delta, BytesView update);  // The update is not merged yet.
+  std::vector<MovedKey> moved_keys() const;
+  void note_move(const crdt::Delta& delta, BytesView update,
+                 crdt::Hlc stamp);  // The update is not merged yet.
   void add_moved_key(const MovedKey& key);
   void restore_moves(const std::vector<MovedKey>& keys, crdt::DotSet&& unordered);
 
@@ -412,7 +414,7 @@ class Partition {
   // This says which update the checkpoints hold for this partition.
   enum class SavedMerge : uint8_t { none, earlier, present } saved_merge_ = SavedMerge::none;
   Coordinator* coordinator_ = nullptr;
-  MovedKeys own_moves_, foreign_moves_;
+  MovedKeys own_moves_, inner_moves_, foreign_moves_;
   crdt::DotSet unordered_;
 };
 

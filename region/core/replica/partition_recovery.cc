@@ -133,7 +133,7 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   if (data_.clock().covers(delta->dots)) return ok();
   if (canary("dot_forgotten") && delta->dot().counter % 8 == 0) return ok();
   const Dot dot = delta->dot();
-  note_move(*delta, record.delta);
+  note_move(*delta, record.delta, record.stamp);
   if (is_pending(record.verdict, record.judged)) {
     keep(dot, {delta->key, record.stamp, SharedBytes::copy_of(record.delta), record.epoch, record.verdict,
                record.judged, at, true, Bytes(record.request_id), delta->more_keys()});

@@ -8,26 +8,41 @@
 #include "crdt/replica/pieces.h"
 #include "crdt/rows/extent_ids.h"
 #include "region/core/formats/moved_key.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::region {
 namespace {
 
-// The list of repairs has the first of these meta keys, and the copies lie between the other two.
-constexpr BytesView kKeptRepairsKey = "x", kKeptBegin{"x\0", 2}, kKeptEnd = "y";
+constexpr BytesView kKeptRepairsKey = "x";
 // A meta key has no room for the longest row key. The beginning of a prefix has the key's hash and length, so
 // it identifies the key.
 constexpr size_t kKeptPrefixBytesMax = 400;
 constexpr size_t kKeptErasedAtOnceMax = 2'000, kKeptPageKeysMax = 1'000, kKeptPageBytesMax = 256U << 10;
 
+struct StoredRepairs {
+  std::vector<KeptRepair> repairs;
+  std::vector<uint32_t> ended;
+  uint32_t last_number = 0;
+  void fields(auto& io) { io(repairs, ended, last_number); }
+};
+
+// The meta keys of a repair's copies begin with these bytes.
+Bytes kept_begin_of(uint32_t number) {
+  Bytes key(kKeptRepairsKey);
+  append_big_endian(key, number, sizeof number);
+  return key;
+}
+
 // The entry with this meta key holds the key's name. The key's rows follow, each under its tag and id.
-Bytes kept_place_of(BytesView prefix) {
-  return Bytes(kKeptRepairsKey).append(prefix.substr(0, kKeptPrefixBytesMax));
+Bytes kept_place_of(uint32_t number, BytesView prefix) {
+  return kept_begin_of(number).append(prefix.substr(0, kKeptPrefixBytesMax));
 }
 
 // Finds what one batch of changes removes from one key, and adds that to the key's copy.
 class KeyCopy {
  public:
-  KeyCopy(storage::Store& store, BytesView prefix) : store_(store), prefix_(prefix) {}
+  KeyCopy(storage::Store& store, uint32_t number, BytesView prefix)
+      : store_(store), prefix_(prefix), place_(kept_place_of(number, prefix)) {}
 
   const Bytes& prefix() const { return prefix_; }
 
@@ -134,8 +149,7 @@ class KeyCopy {
   }
 
   storage::Store& store_;
-  const Bytes prefix_;
-  const Bytes place_ = kept_place_of(prefix_);
+  const Bytes prefix_, place_;
   std::map<crdt::RowName, crdt::Row> copies_;
   bool has_kept_timers_ = false, has_kept_value_ = false;
 };
@@ -143,7 +157,8 @@ class KeyCopy {
 // Shows the copy of one key as the only rows of a replica, so that a dump can read it.
 class CopiedRows final : public crdt::Rows {
  public:
-  CopiedRows(storage::Store& store, Bytes prefix) : store_(store), prefix_(std::move(prefix)) {}
+  CopiedRows(storage::Store& store, Bytes prefix, BytesView place)
+      : store_(store), prefix_(std::move(prefix)), place_(place) {}
 
   bool is_damaged() const { return is_damaged_; }
 
@@ -183,8 +198,7 @@ class CopiedRows final : public crdt::Rows {
   Bytes meta_key_of(BytesView row_key) const { return Bytes(place_).append(row_key.substr(prefix_.size())); }
 
   storage::Store& store_;
-  const Bytes prefix_;
-  const Bytes place_ = kept_place_of(prefix_);
+  const Bytes prefix_, place_;
   bool is_damaged_ = false;
 };
 
@@ -193,13 +207,13 @@ Error damaged_copy() { return {Errc::corrupt, "a copy of moved data is damaged o
 // `place` is the result of kept_place_of(), and `name` is the value of that entry.
 Result<crdt::DumpedKey> dump_copy(storage::Store& store, BytesView place, BytesView name, BytesView position,
                                   const Placement& placement, uint64_t now_ms) {
-  const BytesView head = place.substr(kKeptRepairsKey.size());
+  const BytesView head = place.substr(kKeptRepairsKey.size() + sizeof(KeptRepair::number));
   const PartitionId partition = crdt::partition_of(head);
   const KeyView key(name, static_cast<uint8_t>(static_cast<uint8_t>(head[storage::kKeyHeadBytes]) >> 4));
   const KeyPlace key_place = placement.place_stored(partition, key);
   Bytes prefix = crdt::key_prefix(key_place, key);
-  if (kept_place_of(prefix) != place) return damaged_copy();
-  CopiedRows rows(store, std::move(prefix));
+  if (!prefix.starts_with(head)) return damaged_copy();
+  CopiedRows rows(store, std::move(prefix), place);
   crdt::Replica copy(partition, placement, rows);
   copy.read_time().note_dated();
   copy.set_time(now_ms);
@@ -224,87 +238,117 @@ size_t bytes_of_pieces(const std::vector<crdt::Piece>& pieces) {
 
 }  // namespace
 
-void KeptRows::restore() {
-  Bytes regions;
-  if (store_.get_meta(kKeptRepairsKey, regions) == storage::Found::yes)
-    for (size_t at = 0; at + 2 <= regions.size(); at += 2)
-      repairs_[static_cast<RegionId>(read_big_endian(BytesView(regions).substr(at, 2)))] = 0;
-  store_.walk_meta(kKeptBegin, kKeptEnd, [this](BytesView, BytesView) { return !(has_rows_ = true); });
+Status KeptRows::restore() {
+  Bytes bytes;
+  if (store_.get_meta(kKeptRepairsKey, bytes) != storage::Found::yes) return ok();
+  auto stored = decode_versioned<StoredRepairs>(KeptRepair::kVersion, bytes, "the list of repairs");
+  if (!stored) return stored.error();
+  for (const KeptRepair& repair : stored->repairs) repairs_[repair.origin] = {repair};
+  ended_ = std::move(stored->ended);
+  last_number_ = stored->last_number;
+  return ok();
+}
+
+void KeptRows::note_repair(RegionId origin, uint64_t move_ms) {
+  const auto [at, is_new] = repairs_.try_emplace(origin);
+  KeptRepair& repair = at->second.stored;
+  if (is_new) repair = {origin, ++last_number_};
+  has_news_ = has_news_ || is_new || move_ms > repair.latest_move_ms;
+  repair.latest_move_ms = std::max(repair.latest_move_ms, move_ms);
+  at->second.since_ms = 0;
+}
+
+void KeptRows::note_sync(RegionId origin, PartitionId partition, SyncPath path) {
+  note_repair(origin);
+  KeptRepair& repair = repairs_.at(origin).stored;
+  if (path <= repair.path_of(partition)) return;
+  repair.paths.resize(std::max<size_t>(repair.paths.size(), raw(partition) + 1));
+  repair.paths[raw(partition)] = static_cast<char>(path);
+  has_news_ = true;
 }
 
 void KeptRows::date_repairs(uint64_t now_ms) {
-  for (auto& [origin, since_ms] : repairs_)
-    if (since_ms == 0) since_ms = now_ms;
+  for (auto& [origin, repair] : repairs_)
+    if (repair.since_ms == 0) repair.since_ms = now_ms;
+}
+
+void KeptRows::end_repair(RegionId origin) {
+  const auto ended = repairs_.extract(origin);
+  if (!ended) return;
+  if (ended.mapped().stored.has_rows) ended_.push_back(ended.mapped().stored.number);
+  has_news_ = true;
 }
 
 void KeptRows::save_repairs(storage::Batch& batch) {
   if (!std::exchange(has_news_, false)) return;
-  Bytes regions;
-  for (const auto& [origin, since_ms] : repairs_) append_big_endian(regions, raw(origin), 2);
-  batch.meta.push_back({Bytes(kKeptRepairsKey), regions.empty() ? std::nullopt : std::optional(regions)});
+  StoredRepairs stored{{}, ended_, last_number_};
+  for (const auto& [origin, repair] : repairs_) stored.repairs.push_back(repair.stored);
+  batch.meta.push_back({Bytes(kKeptRepairsKey), encode_versioned(KeptRepair::kVersion, stored)});
 }
 
 void KeptRows::unwatch_if(PartitionId partition, const std::function<bool(uint64_t)>& selects) {
-  for (auto at = watched_.lower_bound({partition, 0}); at != watched_.end() && at->first == partition;)
-    at = selects(at->second) ? watched_.erase(at) : std::next(at);
+  for (auto at = watched_.lower_bound({partition, 0}); at != watched_.end() && at->first.first == partition;)
+    at = selects(at->first.second) ? watched_.erase(at) : std::next(at);
 }
 
-bool KeptRows::is_watched(BytesView row_key) const {
-  const PartitionId partition = crdt::partition_of(row_key);
-  return watched_.contains({partition, MovedKey::kAnyHash}) ||
-         watched_.contains({partition, read_big_endian(row_key.substr(2, sizeof(uint64_t)))});
+bool KeptRows::is_watched(BytesView row_key, RegionId origin) const {
+  const auto has_origin = [&](uint64_t hash) {
+    const auto at = watched_.find({crdt::partition_of(row_key), hash});
+    return at != watched_.end() && at->second.contains(origin);
+  };
+  return has_origin(MovedKey::kAnyHash) || has_origin(read_big_endian(row_key.substr(2, sizeof(uint64_t))));
 }
 
-void KeptRows::save(const crdt::ChangedRows& changes, storage::Batch& batch) {
-  save_repairs(batch);
+void KeptRows::save_for(KeptRepair& repair, const crdt::ChangedRows& changes, storage::Batch& batch) {
   std::optional<KeyCopy> key;
   const auto end_key = [&] {
-    if (!key || !key->store(batch)) return;
-    has_rows_ = true;
-    erased_until_ = erased_place_ = {};
+    if (key && key->store(batch) && !std::exchange(repair.has_rows, true)) has_news_ = true;
   };
   for (const auto& [row_key, change] : changes) {
     const std::optional<crdt::RowKeyParts> row = crdt::parse_row_key(row_key);
-    if (!row || change.is_new || !is_watched(row_key)) continue;
+    if (!row || change.is_new || !is_watched(row_key, repair.origin)) continue;
     if (!key || key->prefix() != row->prefix) {
       end_key();
-      key.emplace(store_, row->prefix);
+      key.emplace(store_, repair.number, row->prefix);
     }
     key->note_change(row->name, change.value);
   }
   end_key();
 }
 
-// The name of a key goes after its rows. If a new repair interrupts the erasure, every copy still has a name.
-void KeptRows::tidy(storage::Batch& batch) {
+void KeptRows::save(const crdt::ChangedRows& changes, storage::Batch& batch) {
+  for (auto& [origin, repair] : repairs_) save_for(repair.stored, changes, batch);
   save_repairs(batch);
-  if (!has_rows_ || !repairs_.empty()) return;
-  const auto erase = [&batch](BytesView key) {
-    if (!key.empty()) batch.meta.push_back({Bytes(key), std::nullopt});
-  };
-  size_t visited = 0;
-  const Bytes from = erased_until_.empty() ? Bytes(kKeptBegin) : erased_until_ + '\0';
-  const auto visit = [&](BytesView key, BytesView) {
-    if (!erased_place_.empty() && key.starts_with(erased_place_))
-      erase(key);
-    else
-      erase(std::exchange(erased_place_, key));
-    erased_until_ = key;
-    return ++visited < kKeptErasedAtOnceMax;
-  };
-  store_.walk_meta(from, kKeptEnd, std::cref(visit));
-  has_rows_ = visited == kKeptErasedAtOnceMax;
-  if (!has_rows_) erase(erased_place_);
+}
+
+void KeptRows::tidy(storage::Batch& batch) {
+  if (!ended_.empty()) {
+    const Bytes from = erased_until_.empty() ? kept_begin_of(ended_.front()) : erased_until_;
+    size_t erased = 0;
+    const auto erase = [&](BytesView key, BytesView) {
+      batch.meta.push_back({erased_until_ = key, std::nullopt});
+      return ++erased < kKeptErasedAtOnceMax;
+    };
+    store_.walk_meta(from, kept_begin_of(ended_.front() + 1), std::cref(erase));
+    if (erased < kKeptErasedAtOnceMax) {
+      ended_.erase(ended_.begin());
+      erased_until_.clear();
+      has_news_ = true;
+    }
+  }
+  save_repairs(batch);
 }
 
 // A cursor is the place of a key's copy, and then the position of the dump within that key.
-Result<KeptRows::Page> KeptRows::read(BytesView cursor, const Placement& placement, uint64_t now_ms) const {
+Result<KeptRows::Page> KeptRows::read(const KeptRepair& repair, BytesView cursor, const Placement& placement,
+                                      uint64_t now_ms) const {
   const size_t place_bytes = cursor.size() - std::min(cursor.size(), crdt::kDumpPositionBytes);
-  Bytes from(cursor.empty() ? kKeptBegin : cursor.substr(0, place_bytes));
+  const Bytes begin = kept_begin_of(repair.number), end = kept_begin_of(repair.number + 1);
+  Bytes from = cursor.empty() ? begin : Bytes(cursor.substr(0, place_bytes));
   Bytes position(cursor.substr(place_bytes));
   Page page;
   const Error lost_place{Errc::invalid, "the cursor names no copy of moved data on this node"};
-  if (from < kKeptBegin) return lost_place;
+  if (!from.starts_with(begin)) return lost_place;
   for (size_t keys = 0, bytes = 0;; ++keys) {
     Bytes place, name;
     const auto take = [&](BytesView key, BytesView value) {
@@ -312,7 +356,7 @@ Result<KeptRows::Page> KeptRows::read(BytesView cursor, const Placement& placeme
       name = value;
       return false;
     };
-    if (!store_.walk_meta(from, kKeptEnd, std::cref(take))) return damaged_copy();
+    if (!store_.walk_meta(from, end, std::cref(take))) return damaged_copy();
     if (!position.empty() && place != from) return lost_place;
     if (place.empty()) return page;
     if (keys == kKeptPageKeysMax || bytes >= kKeptPageBytesMax) {

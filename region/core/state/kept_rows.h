@@ -17,52 +17,63 @@
 #include "crdt/base/placement.h"
 #include "crdt/deltas/piece.h"
 #include "crdt/rows/changed_rows.h"
+#include "region/request/moved_data.h"
 #include "storage/interface/store.h"
 
 namespace atolldb::region {
 
 class KeptRows {
  public:
-  // Maps each region whose repair is unfinished to the time of its latest sign, or to 0 until date_repairs().
-  using Repairs = std::map<RegionId, uint64_t>;
+  struct Repair {
+    KeptRepair stored;
+    uint64_t since_ms = 0;  // This is the time of the repair's latest sign, or 0 until date_repairs().
+  };
+  using Repairs = std::map<RegionId, Repair>;
 
   explicit KeptRows(storage::Store& store) : store_(store) {}
   // Reads the state that the latest checkpoint has saved.
-  void restore();
+  Status restore();
 
+  // Returns the unfinished repairs by their origins.
   const Repairs& repairs() const { return repairs_; }
-  void note_repair(RegionId origin) { has_news_ |= repairs_.insert_or_assign(origin, 0).second; }
+  void note_repair(RegionId origin, uint64_t move_ms = 0);
+  void note_sync(RegionId origin, PartitionId partition, SyncPath path);
   void date_repairs(uint64_t now_ms);
-  // The copies are erased once all repairs have ended.
-  void end_repair(RegionId origin) { has_news_ |= repairs_.erase(origin) > 0; }
+  // Lets tidy() erase the repair's copies.
+  void end_repair(RegionId origin);
 
   // While a key's hash is watched, save() keeps what the key loses. See also MovedKey::kAnyHash.
-  void watch(PartitionId partition, uint64_t hash) { watched_.emplace(partition, hash); }
+  void watch(PartitionId partition, uint64_t hash, RegionId origin) {
+    watched_[{partition, hash}].insert(origin);
+  }
   void unwatch_if(PartitionId partition, const std::function<bool(uint64_t hash)>& selects);
   bool is_watching() const { return !watched_.empty(); }
 
   // Adds the copies to `batch`. Requires: the store has all earlier changes, and none of `changes`.
   void save(const crdt::ChangedRows& changes, storage::Batch& batch);
-  bool has_rows() const { return has_rows_; }
-  // Stores the list of repairs, and erases some of the copies that no repair needs.
+  bool is_untidy() const { return has_news_ || !ended_.empty(); }
+  // Stores the list of repairs, and erases some copies of the repairs that have ended.
   void tidy(storage::Batch& batch);
 
   struct Page {
     std::vector<crdt::Piece> pieces;  // The keys are in the order of a dump.
     Bytes next;                       // This cursor is empty on the last page.
   };
-  // Returns the copies as the pieces of a backup, without the values that have expired by `now_ms`.
-  Result<Page> read(BytesView cursor, const Placement& placement, uint64_t now_ms) const;
+  // Returns a repair's copies as the pieces of a backup, without the values that have expired by `now_ms`.
+  Result<Page> read(const KeptRepair& repair, BytesView cursor, const Placement& placement,
+                    uint64_t now_ms) const;
 
  private:
-  bool is_watched(BytesView row_key) const;
+  void save_for(KeptRepair& repair, const crdt::ChangedRows& changes, storage::Batch& batch);
+  bool is_watched(BytesView row_key, RegionId origin) const;
   void save_repairs(storage::Batch& batch);
 
   storage::Store& store_;
   Repairs repairs_;
-  std::set<std::pair<PartitionId, uint64_t>> watched_;
-  Bytes erased_until_, erased_place_;  // tidy() has come to this entry, which belongs to this key.
-  bool has_rows_ = false;
+  std::vector<uint32_t> ended_;  // The copies with these numbers have yet to be erased.
+  uint32_t last_number_ = 0;
+  std::map<std::pair<PartitionId, uint64_t>, std::set<RegionId>> watched_;
+  Bytes erased_until_;
   bool has_news_ = false;  // The stored list of repairs is outdated.
 };
 

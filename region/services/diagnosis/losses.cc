@@ -100,17 +100,17 @@ Lines find_lost_writes(const Reports& nodes) {
 
 Lines find_moved_data(const Reports& nodes) {
   std::map<std::string, NameSet> holders;
-  for (const Json& node : nodes) {
-    const Json regions = node.value("moved_data", Json::object());
-    for (const auto& [region, state] : regions.items())
-      if (state == "due") holders[region].insert(node.value("node", ""));
-  }
+  for (const Json& node : nodes)
+    for (const Json& repair : node.value("moved_data", Json::array()))
+      if (repair.value("has_copies", false) && repair.value("has_left", false))
+        holders[repair.value("region", "")].insert(node.value("node", ""));
   Lines lines;
   for (const auto& [region, names] : holders) {
     lines.push_back("data that " + region + " was moving when it was lost is still set aside on " +
                     joined(names));
-    lines.push_back("  Write it back with `atoll region remove " + region +
-                    " --dead`. If you have done so while these nodes were down, add --only-save.");
+    lines.emplace_back(
+        "  Write it back with `atoll region recover`. If you have done so while these nodes were down, add "
+        "--only-save.");
   }
   return lines;
 }

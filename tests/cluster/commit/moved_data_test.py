@@ -274,13 +274,14 @@ class UnfinishedRepair(ClusterTest):
 
         def kept() -> bool:
             status = json.loads(self.cluster.run("status", "--json", "-t", self.cluster.topology, check=False).stdout)
-            return '"kept"' in json.dumps(status)
+            return '"has_copies": true' in json.dumps(status)
 
         self.cluster.heal()
         wait_until("the survivor keeps moved data", kept)
         wait_until("the survivor has dropped the copies", lambda: not kept())
         self.cluster.kill("eu-1")
         self.assertNotIn("moved data", self.give_up_origin())
+        self.assertIn("No running node", self.cluster.run("region", "recover", "-t", self.cluster.topology).stdout)
 
 
 class Backlog(ClusterTest):

@@ -3,7 +3,9 @@
 #include <array>
 #include <set>
 
+#include "region/request/moved_data.h"
 #include "region/request/request_backup.h"
+#include "region/request/versioned.h"
 #include "tests/region/frames.h"
 #include "tests/sim/commit/stage.h"
 #include "topology/places.h"
@@ -127,13 +129,28 @@ class MoveStage : public TwoPhaseStage {
 
   // Does what the command for giving up a region does. Returns the number of pieces that the nodes had.
   size_t write_back_moved_data() {
+    const region::Request about_origin{.op = region::Op::moved_data, .value = "0"};
+    std::vector<uint32_t> holders;
+    std::vector<region::KeptRepair> repairs;
+    for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine)
+      if (const Bytes bytes = call(machine, auto(about_origin)).value; !bytes.empty()) {
+        holders.push_back(machine);
+        repairs.push_back(
+            region::decode_versioned<region::KeptRepair>(region::KeptRepair::kVersion, bytes, "").value());
+      }
+    if (have_all_additions_arrived(repairs, world.revision().state_of(RegionId{0})->safe_ms)) return 0;
     size_t pieces = 0;
-    for (uint32_t machine = kSurvivor; machine < world.machines(); ++machine) {
-      const region::Response page = call(machine, {.op = region::Op::moved_data});
-      for (const Bytes& piece : page.values)
-        call(machine, region::put_back_request({.piece = region::decode_piece(piece).value(), .time_ms = 1}));
-      pieces += page.values.size();
-      call(machine, {.op = region::Op::drop_moved_data});
+    for (size_t i = 0; i < holders.size(); ++i) {
+      region::Request first_page = about_origin;
+      first_page.args.emplace_back();
+      for (const Bytes& bytes : call(holders[i], std::move(first_page)).values) {
+        const crdt::Piece piece = region::decode_piece(bytes).value();
+        if (is_superseded(repairs[i], world.revision().file.placement.partition_of(piece.hash), repairs))
+          continue;
+        call(holders[i], region::put_back_request({.piece = piece, .time_ms = 1}));
+        ++pieces;
+      }
+      call(holders[i], {.op = region::Op::drop_moved_data, .value = "0"});
     }
     return pieces;
   }
@@ -310,27 +327,79 @@ void move_needs_repair(uint64_t seed) {
          "a deleted key comes back with the moved data");
 }
 
+namespace {
+// The machine's log lacks all updates afterwards, so its partitions can reach the other region only by syncs.
+void replace_disk(MoveStage& s, uint32_t machine) {
+  for (int write = 0; write < 300; ++write) s.set(0, s.lists[2] + "probe", Bytes(5'000, 'x'));
+  s.world.kill(machine, true);
+  s.world.wipe(machine);
+  s.world.start(machine);
+  s.run_ms(30'000);
+}
+
+void cut_regions(MoveStage& s) {
+  for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, MoveStage::kSurvivor + link % 3);
+}
+
+// Only the origin's machines below `machines` reach the other region again.
+void repair_partly(MoveStage& s, uint32_t machines) {
+  for (uint32_t link = 0; link < 3 * machines; ++link)
+    s.world.join(link / 3, MoveStage::kSurvivor + link % 3);
+  s.run_ms(30'000);
+}
+
+void expect_recovered_job(MoveStage& s) {
+  s.destroy_origin();
+  s.give_up_origin();
+  for (const Bytes& list : s.lists)
+    expect(!s.ask(MoveStage::kSurvivor, "LRANGE " + list + " 0 -1").contains(MoveStage::kFirstJob),
+           "the repair has left the job in " + list);
+  s.write_back_moved_data();
+  s.expect_job(MoveStage::kFirstJob);
+}
+}  // namespace
+
 // The job passes through the second list, whose coordinator needs a sync. The first list's stream then finds
 // its prerequisite, although the job is in the third list, which never arrives.
 void move_passes_repair(uint64_t seed) {
   MoveStage s(seed);
   s.push(s.lists[0], MoveStage::kFirstJob);
-  for (uint32_t link = 0; link < 9; ++link) s.world.cut(link / 3, 3 + link % 3);
+  cut_regions(s);
   s.ask(0, s.move(s.lists[0], s.lists[1]));
   s.ask(0, s.move(s.lists[1], s.lists[2]));
-  s.world.kill(1, true);
-  s.world.wipe(1);
-  s.world.start(1);
-  s.run_ms(30'000);
-  s.silence(2);
-  for (uint32_t link = 0; link < 6; ++link) s.world.join(link / 3, 3 + link % 3);
-  s.run_ms(30'000);
+  replace_disk(s, 1);
+  repair_partly(s, 2);
   if (seed % 2 == 1) s.restart_survivors();
-  s.destroy_origin();
-  s.give_up_origin();
-  expect(s.count_jobs(MoveStage::kFirstJob) == 0, "the repair has not removed the job");
-  s.write_back_moved_data();
-  s.expect_job(MoveStage::kFirstJob);
+  expect_recovered_job(s);
+}
+
+// The job moves to another list of its group before it leaves the partition.
+void inner_move_precedes_repair(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  cut_regions(s);
+  s.ask(0, s.move(s.lists[0], s.lists[0] + "active"));
+  s.ask(0, s.move(s.lists[0] + "active", s.lists[1]));
+  replace_disk(s, 0);
+  repair_partly(s, 1);
+  expect_recovered_job(s);
+}
+
+// A replica is down while its region finishes a job. One sync then brings that removal and the origin's move.
+void replica_lags_in_repair(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kFirstJob + Bytes(" ") + MoveStage::kSecondJob);
+  cut_regions(s);
+  s.world.kill(5, true);
+  s.run_ms(5'000);
+  s.ask(MoveStage::kSurvivor, "RPOP " + s.lists[0]);
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  replace_disk(s, 0);
+  repair_partly(s, 1);
+  s.world.start(5);
+  s.run_ms(20'000);
+  expect_recovered_job(s);
+  expect(s.count_jobs(MoveStage::kSecondJob) == 0, "a job that the survivors have finished is written back");
 }
 
 // The move begins when a sync has been offered for the source's backlog, and before the sync is pulled.

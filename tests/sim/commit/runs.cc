@@ -442,6 +442,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: move in a backlog", move_lies_in_backlog},
       {"two phases: move in a repair", move_needs_repair},
       {"two phases: move through a repair", move_passes_repair},
+      {"two phases: inner move in a repair", inner_move_precedes_repair},
+      {"two phases: lagging replica in a repair", replica_lags_in_repair},
       {"two phases: move after an offer", move_follows_offer},
       {"two phases: moves in a circle", moves_wait_in_circle},
       {"two phases: uncommitted destination", destination_is_uncommitted},

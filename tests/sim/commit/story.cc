@@ -471,11 +471,12 @@ class CommitStory {
   }
 
   // Returns the members and items that the command for giving up a region would write back from this machine.
-  std::set<Bytes> tokens_kept_by(uint32_t machine) {
+  std::set<Bytes> tokens_kept_by(uint32_t machine, uint32_t origin) {
     std::set<Bytes> tokens;
     for (std::optional<Bytes> cursor = Bytes(); cursor;) {
       const auto page = std::make_shared<std::optional<region::Response>>();
-      world_.request(machine, {.op = region::Op::moved_data, .value = *cursor},
+      world_.request(machine,
+                     {.op = region::Op::moved_data, .value = std::to_string(origin), .args = {*cursor}},
                      [page](const region::Response* response) {
                        *page = response != nullptr ? *response : region::Response();
                      });
@@ -508,7 +509,7 @@ class CommitStory {
     expect(last.lists.outcome == Outcome::done, "the tokens of a lost region cannot be read");
     std::set<Bytes> left = tokens_in(last, at);
     for (uint32_t machine = 0; machine < world_.machines() && synced_from_.contains(at); ++machine)
-      if (world_.running(machine) && world_.belongs(machine)) left.merge(tokens_kept_by(machine));
+      if (world_.running(machine) && world_.belongs(machine)) left.merge(tokens_kept_by(machine, at));
     for (const Bytes& token : had)
       expect(left.contains(token), "the token " + token + " is lost with its region");
     world_.probes().hit(Probe::moved_data_survived);

@@ -134,6 +134,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll region", "remove ap"},
     {"atoll region remove", "ap"},
     {"atoll region remove", "ap --dead --dry-run"},
+    {"atoll region recover", "--dry-run"},
     {"atoll context", "add shop eu-1.example.com"},
     {"atoll context add", "shop eu-1.example.com"},
     {"atoll context add", "shop -t topology.toml --key ops.key"},

@@ -70,12 +70,14 @@ TopologyEdit as_confirmed(const Removal& removal, const topology::Topology& conf
   };
 }
 
-void print_removed(const Globals& globals, const RemoveArguments& arguments, const topology::Revision& now) {
+void print_removed(const Globals& globals, const RemoveArguments& arguments, const topology::Revision& now,
+                   const backup::Recovered& recovered) {
   if (globals.json) {
     std::cout << nlohmann::ordered_json{{"cluster", now.file.cluster},
                                         {"file_number", now.number},
                                         {"removed", arguments.names},
-                                        {"given_up", given_up_json(now)}}
+                                        {"given_up", given_up_json(now)},
+                                        {"moved_data", recovered.json()}}
                      .dump()
               << "\n";
     return;
@@ -88,16 +90,43 @@ void print_removed(const Globals& globals, const RemoveArguments& arguments, con
             << instance.folder() << " still holds the cluster's secrets.\n";
 }
 
-Status end_removal(const Globals& globals, const RemoveArguments& arguments, const KnownCluster& known,
-                   const topology::Revision& now) {
-  const auto action = arguments.only_saves ? backup::MovedData::only_save : backup::MovedData::write_back;
-  const bool gives_up_regions = arguments.of_regions && arguments.dead && !arguments.dry_run;
-  Status recovered = gives_up_regions ? backup::recover_moved_data(known, now, action) : ok();
-  if (recovered) print_removed(globals, arguments, now);
-  return recovered;
+backup::RecoveryOptions options_of_recovery(const Globals& globals, const RemoveArguments& arguments) {
+  backup::RecoveryOptions options{arguments.only_saves, arguments.dry_run};
+  if (!arguments.yes) options.confirm = [&globals] { return ask_to_go_on(globals.json); };
+  return options;
 }
 
-Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
+Status end_removal(const Globals& globals, const RemoveArguments& arguments, const KnownCluster& known,
+                   const topology::Revision& now) {
+  const auto recovered = arguments.of_regions && arguments.dead
+                             ? backup::recover_moved_data(known, now, options_of_recovery(globals, arguments))
+                             : backup::Recovered();
+  if (!recovered) return recovered.error();
+  print_removed(globals, arguments, now, *recovered);
+  return ok();
+}
+
+Status run_recovery(const Globals& globals, const RemoveArguments& arguments) {
+  const auto known = load_cluster(globals);
+  if (!known) return known.error();
+  announce_cluster(*known);
+  const auto now = known->ask_revision();
+  if (!now) return now.error();
+  if (now->changes_regions())
+    return {Errc::refused,
+            "a change of regions is unfinished: complete it with `atoll topology apply --resume`"};
+  if (Status allowed = known->check_may_see_statuses(); !allowed) return allowed;
+  const auto recovered = backup::recover_moved_data(*known, *now, options_of_recovery(globals, arguments));
+  if (!recovered) return recovered.error();
+  if (globals.json)
+    std::cout << recovered->json().dump() << "\n";
+  else if (!arguments.dry_run)
+    std::cout << "No running node keeps moved data of a given-up region"
+              << (recovered->files.empty() ? ".\n" : " any more.\n");
+  return ok();
+}
+
+Status run_removal(const Globals& globals, RemoveArguments arguments) {
   const auto known = load_cluster(globals);
   if (!known) return known.error();
   announce_cluster(*known);
@@ -120,6 +149,7 @@ Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
       !possible || arguments.dry_run)
     return possible;
   if (Status confirmed = arguments.yes ? ok() : ask_to_go_on(globals.json); !confirmed) return confirmed;
+  arguments.yes = true;
 
   const auto usual_handler = std::signal(SIGINT, end_interrupted_removal);
   std::optional<Progress> progress(stderr);
@@ -130,6 +160,25 @@ Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
   if (!after) return after.error();
   remember_topology(globals, *after);
   return end_removal(globals, arguments, *known, *after);
+}
+
+CLI::Option* add_only_save(CLI::App& command, RemoveArguments& arguments) {
+  return command.add_flag(
+      "--only-save", arguments.only_saves,
+      "Only save the moved data that an unfinished repair has removed, and do not write it back");
+}
+
+void add_recovery(CLI::App& parent, Globals& globals) {
+  const auto arguments = std::make_shared<RemoveArguments>();
+  CLI::App& command = add_command(parent, globals, "recover",
+                                  "Write back the moved data that nodes still keep for a given-up region");
+  add_only_save(command, *arguments);
+  command.add_flag("--dry-run", arguments->dry_run, "Only show what would change");
+  command.add_flag("--yes", arguments->yes, "Do not ask for confirmation");
+  command.callback([&globals, arguments] {
+    if (const Status recovered = run_recovery(globals, *arguments); !recovered)
+      globals.exit_status = report("region recover", recovered.error());
+  });
 }
 
 void add_removal(CLI::App& parent, Globals& globals, bool of_regions) {
@@ -150,10 +199,7 @@ void add_removal(CLI::App& parent, Globals& globals, bool of_regions) {
   command.add_flag("--dry-run", arguments->dry_run, "Only show what would change");
   command.add_flag("--yes", arguments->yes, "Do not ask for confirmation");
   if (of_regions)
-    command
-        .add_flag("--only-save", arguments->only_saves,
-                  "Only save the moved data that an unfinished repair has removed, and do not write it back")
-        ->needs("--dead");
+    add_only_save(command, *arguments)->needs("--dead");
   else
     command
         .add_option("--rate", arguments->megabytes_per_second,
@@ -170,8 +216,9 @@ void add_removal(CLI::App& parent, Globals& globals, bool of_regions) {
 void register_node_removal(CLI::App& node, Globals& globals) { add_removal(node, globals, false); }
 
 void register_region(CLI::App& app, Globals& globals) {
-  add_removal(*app.add_subcommand("region", "Remove a region from the cluster")->require_subcommand(1),
-              globals, true);
+  CLI::App& region = *app.add_subcommand("region", "Remove a region from the cluster")->require_subcommand(1);
+  add_removal(region, globals, true);
+  add_recovery(region, globals);
 }
 
 }  // namespace atolldb::tools

@@ -252,8 +252,7 @@ int apply(const Globals& globals, ApplyOptions options, const TopologyEdit& edit
   if (!now) return report(name, now.error());
   remember_topology(globals, *now);
   if (!options.dead.empty())
-    if (const Status recovered = backup::recover_moved_data(*known, *now, backup::MovedData::write_back);
-        !recovered)
+    if (const auto recovered = backup::recover_moved_data(*known, *now, {}); !recovered)
       return report(name, recovered.error());
   if (globals.json)
     std::cout << Json{{"file_number", now->number},

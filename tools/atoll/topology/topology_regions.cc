@@ -219,9 +219,10 @@ std::string describe_loss(const std::string& region, uint64_t safe_ms) {
 }
 
 bool keeps_moved_data(const Statuses& statuses, const std::string& region) {
-  return std::ranges::any_of(statuses, [&](const auto& one) {
-    return one.second.value("moved_data", nlohmann::ordered_json::object()).value(region, "none") != "none";
-  });
+  for (const auto& [node, status] : statuses)
+    for (const auto& repair : status.value("moved_data", nlohmann::ordered_json::array()))
+      if (repair.value("region", "") == region && repair.value("has_copies", false)) return true;
+  return false;
 }
 
 std::string describe_unfinished_repair(const std::string& region) {
