@@ -445,6 +445,7 @@ class Engine::Impl {
   Readiness readiness{node, streams, users};
   const std::shared_ptr<const pubsub::Subscriptions> subscriptions;
   pubsub::Broker broker;
+  uint64_t reported_missed = 0;  // The broker had missed so many messages at the last output.
   TrackingPort tracking_port;
   RaceDetector races;
   BackupPort backups;
@@ -628,6 +629,8 @@ Output Engine::take_output() {
   impl_->node.work().load.stall_ms = impl_->streams.stall_ms(impl_->node.state().now.monotonic);
   Output out;
   if (impl_->broker.message_bytes() > 0) out.messages = impl_->broker.take_messages();
+  const uint64_t missed = impl_->broker.counted().missed;
+  out.has_missed_messages = std::exchange(impl_->reported_missed, missed) != missed;
   std::vector<std::pair<NodeNumber, Bytes>> frames;
   impl_->explain_replies();
   impl_->node.take_frames(frames);
