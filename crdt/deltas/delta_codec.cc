@@ -239,8 +239,8 @@ Result<Delta> decode_with_packed_items(Reader& reader, size_t parts_max) {
 
 Result<Delta> decode_with_prerequisites(BytesView envelope, size_t parts_max) {
   const BytesView update = enclosed_update(envelope);
-  if (prerequisites_of(envelope).empty() || has_prerequisites(update))
-    return {Errc::corrupt, "delta: version 6 has one list of prerequisites, which is not empty"};
+  if ((prerequisites_of(envelope).empty() && !is_unordered(envelope)) || has_prerequisites(update))
+    return {Errc::corrupt, "delta: version 6 has exactly one list of prerequisites"};
   return decode_delta(update, parts_max);
 }
 

@@ -145,6 +145,11 @@ TEST_CASE("delta: prerequisites are an envelope that leaves the update as it is 
   CHECK(decode_head(update)->dot == decode_head(plain)->dot);
   for (size_t size = 0; size < update.size(); ++size) CHECK(!decode_delta(update.substr(0, size)));
 
+  const Bytes unordered = as_unordered(update);
+  CHECK((is_unordered(unordered) && !is_unordered(update)));
+  CHECK(prerequisites_of(unordered).empty());
+  CHECK(encode(decode_delta(unordered).value()) == without_prerequisites(update));
+
   REQUIRE(add_prerequisites(prerequisites, update));
   CHECK(decode_delta(update).error().code == Errc::corrupt);
 
