@@ -387,7 +387,9 @@ void inner_move_precedes_repair(uint64_t seed) {
 
 // A replica is down while its region finishes a job. One sync then brings that removal and the origin's move.
 void replica_lags_in_repair(uint64_t seed) {
-  MoveStage s(seed);
+  WorldOptions options = MoveStage::move_options(seed, true, 2);
+  options.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10, .log_bytes_max = 256U << 10};
+  MoveStage s(options);
   s.push(s.lists[0], MoveStage::kFirstJob + Bytes(" ") + MoveStage::kSecondJob);
   cut_regions(s);
   s.world.kill(5, true);
