@@ -92,7 +92,9 @@ class Ward : public Stage {
 void lone_quorum_proposes(uint64_t seed) {
   Stage stage(Stage::options(seed, 2, 1));
   World& world = stage.world;
-  world.answer_join = [](BytesView, const topology::Revision& now, uint64_t, const auto& propose) {
+  uint64_t number_of_revision = 0;
+  world.answer_join = [&](BytesView, const topology::Revision& now, uint64_t, const auto& propose) {
+    number_of_revision = now.number;
     topology::Revision next = now;
     ++next.number;
     return Result<Bytes>(propose(std::move(next)));
@@ -101,17 +103,19 @@ void lone_quorum_proposes(uint64_t seed) {
   world.start(0);
   world.run_for(Duration::seconds(5));
   const auto chooses_within = [&](int64_t ms) {
-    const uint64_t number = world.revision().number;
-    stage.call(0, {.op = region::Op::join});
-    return world.run_until([&] { return world.revision().number > number; }, Duration::millis(ms));
+    const uint64_t number = number_of_revision;
+    for (int64_t waited_ms = 0; waited_ms < ms && number_of_revision == number; waited_ms += 100) {
+      stage.call(0, {.op = region::Op::join});
+      world.run_for(Duration::millis(100));
+    }
+    return number_of_revision > number;
   };
-  expect(chooses_within(1'400), "a node with a witness chooses no revision");
-  world.run_for(Duration::seconds(2));
-  world.kill(1, true);
-  const uint64_t number = world.revision().number;
-  expect(!chooses_within(1'400), "a node chooses a revision before any peer can have voted");
+  expect(chooses_within(500), "a node with a witness chooses no revision");
   world.run_for(Duration::seconds(3));
-  expect(world.revision().number > number, "a lone quorum waits for a dead peer");
+  world.kill(1, true);
+  number_of_revision = stage.status(0)["file_number"];
+  expect(!chooses_within(1'500), "a node chooses a revision before any peer can have voted");
+  expect(chooses_within(3'000), "a lone quorum waits for a dead peer");
 }
 
 void two_nodes_die_and_return(uint64_t seed) {

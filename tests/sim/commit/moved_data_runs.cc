@@ -395,6 +395,8 @@ void replica_lags_in_repair(uint64_t seed) {
   s.world.kill(5, true);
   s.run_ms(5'000);
   s.ask(MoveStage::kSurvivor, "RPOP " + s.lists[0]);
+  for (int write = 0; write < 300; ++write)
+    s.set(MoveStage::kSurvivor, s.lists[2] + "probe", Bytes(5'000, 'x'));
   s.ask(0, s.move(s.lists[0], s.lists[1]));
   replace_disk(s, 0);
   repair_partly(s, 1);
