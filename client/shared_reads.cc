@@ -11,7 +11,7 @@ namespace atolldb::client {
 namespace {
 
 constexpr size_t kKeysOfSharedRead = 256;
-// So many keys are read at a time, which stays below a node's limit of shared keys in flight.
+// One round reads this many keys, which stays below a node's limit of shared keys in flight.
 constexpr size_t kKeysOfSharedRound = 8 * kKeysOfSharedRead;
 
 // The first key chooses the node, which spreads the reads.

@@ -1,5 +1,5 @@
 #pragma once
-// What a client has seen of one node since the client was opened.
+// Holds a client's statistics of one node, counted since the client was opened.
 
 #include <chrono>
 #include <cstdint>
@@ -14,8 +14,8 @@ struct NodeStatistics {
   std::string name;
   uint64_t attempts = 0;  // So many requests were sent to the node, including retries.
   uint64_t retries = 0;   // So many of the attempts were not the first of their request.
-  // So many attempts have failed, got no answer, or could not be sent to the node. A retry may have
-  // succeeded.
+  // This counts the attempts that have failed, got no answer, or could not be sent to the node. A retry
+  // may have succeeded.
   uint64_t errors = 0;
   std::string last_error;
   // These are the times from an attempt to its answer, without waits for items and messages. The percentiles

@@ -27,8 +27,8 @@ namespace atolldb::client {
 class Session;
 
 struct Committed {
-  // So many calls have failed with an error that Redis has too, such as Errc::wrong_type. As in Redis, the
-  // other calls have taken effect.
+  // This counts the calls that have failed with an error that Redis has too, such as Errc::wrong_type. As
+  // in Redis, the other calls have taken effect.
   size_t failed_calls = 0;
 };
 

@@ -1,5 +1,5 @@
 #pragma once
-// What only the C++ library sends with the ordinary operations (docs/internals/formats/client.md).
+// Declares the arguments that only the C++ library sends (docs/internals/formats/client.md).
 
 #include <cstdint>
 #include <optional>

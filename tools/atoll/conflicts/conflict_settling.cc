@@ -133,7 +133,7 @@ class BulkRun {
     return {};
   }
 
-  // Of the values that would replace each other, only the latest comes back.
+  // If several values would replace each other, only the latest value is restored.
   static std::vector<SettleStep> steps_to_restore(const ConflictPlace& place) {
     std::vector<SettleStep> steps;
     const ConflictEntry* latest = nullptr;

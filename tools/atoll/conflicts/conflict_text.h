@@ -20,7 +20,7 @@ bool is_from_region(const topology::Revision& cluster, const region::ConflictEnt
 inline bool is_whole_list(const region::ConflictEntry& entry) {
   return entry.what == crdt::Hidden::list && entry.value_bytes > 0;
 }
-// Such a value consists of netstrings, such as "1:a,2:bc,". An item that a listing has cut is left out.
+// The value of a list consists of netstrings, such as "1:a,2:bc,". A truncated item is left out.
 std::vector<BytesView> items_of_list(BytesView value);
 inline bool has_whole_values(const region::ConflictEntry& entry) {
   return entry.value.size() == entry.value_bytes && entry.shown.size() == entry.shown_bytes;
