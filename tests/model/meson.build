@@ -73,6 +73,7 @@ foreach name : ['group', 'order']
 endforeach
 test('model removal order', python, args: [files('removal_order_model.py')], suite: specifications, timeout: 120)
 test('model cleanup', python, args: [files('cleanup_model.py')], suite: specifications)
+test('model draft time', python, args: [files('draft_time_model.py')], suite: specifications)
 test('model closed timers', python, args: [files('closed_timer_model.py')], suite: specifications)
 test('model idle timers', python, args: [files('idle_timer_model.py')], suite: specifications)
 test('model restored groups', python, args: [files('restored_group_model.py')], suite: specifications)

@@ -257,6 +257,17 @@ void declared_keys_expire_together(uint64_t seed) {
   expect(script->value == ":2\r\n", "a key has expired in the middle of a script");
 }
 
+// The script declares neither key. It starts again, and then finds both keys expired.
+void undeclared_keys_expire_together(uint64_t seed) {
+  OneGroup s(seed);
+  s.call(s.x, OneGroup::program(region::Op::transaction, {"a", "b"}, "SET a v PX 60\r\nSET b v PX 60\r\n"));
+  const auto script = s.script({"runs"}, "redis.call('INCR','runs') local a = redis.call('EXISTS','a')" +
+                                             OneGroup::pauses() + "return a + redis.call('EXISTS','b')");
+  s.finish({script});
+  expect(script->value == ":0\r\n", "a script has found only one of two keys with the same TTL");
+  expect(s.get(s.y, "runs") == "1", "an undone script has left a trace");
+}
+
 void field_expires_in_script(uint64_t seed) {
   OneGroup s(seed);
   s.call(s.x,
@@ -418,6 +429,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: long line", [](uint64_t seed) { drafts_lack_memory(seed, Duration::seconds(63)); }},
       {"schedule: listing", script_lists_keys},
       {"schedule: declared keys expire", declared_keys_expire_together},
+      {"schedule: undeclared keys expire", undeclared_keys_expire_together},
       {"schedule: expiry", [](uint64_t seed) { further_key_expires(seed, region::Op::get); }},
       {"schedule: expiry, listing", [](uint64_t seed) { further_key_expires(seed, region::Op::keys); }},
       {"schedule: expiry, unused key", unused_key_expires},

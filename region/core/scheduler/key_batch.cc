@@ -53,6 +53,11 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
   running_ = &waiter;
   runs_bundle_ = arg::IsBundle::of(waiter.request);
   Result<Batch::Ran> ran = batch.run(waiter.request, seed, steps_left);
+  // The time of a draft with its whole group stands still, so the request starts again only once.
+  if (ran && has_paused && has_torn_expiry(waiter)) {
+    waiter.claim->add_whole_group();
+    ran->progress = Batch::Progress::blocked;
+  }
   if (!ran || ran->progress != Batch::Progress::paused) {
     types_before_.clear();
     fed_sources_.clear();
@@ -60,6 +65,14 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
     has_overtaken_blocked_ = false;
   }
   return ran;
+}
+
+// Returns whether a key that was first used after a pause has expired, while the draft sees another key alive
+// that expires no later. No single time explains such a view.
+bool KeyBatch::has_torn_expiry(const KeyWaits::Waiter& waiter) {
+  const GroupDraft& draft = batch.draft();
+  return waiter.claim && !waiter.removal && draft.passed() > draft.first_time_ms() &&
+         draft.passed() >= waiter.claim->expires_ms && !canary("undeclared_key_expires_in_pause");
 }
 
 // The time of a draft stands still once it has its whole scope, so the draft may yet revive any key that

@@ -64,6 +64,7 @@ struct KeyBatch final : private GroupDraft::Gate, private KeyLocks::EarlierWrite
   size_t vain_pops = 0;  // So many pops of woken clients have found nothing, and may try again.
 
  private:
+  bool has_torn_expiry(const KeyWaits::Waiter& waiter);
   bool take(KeyView key) override;
   std::optional<Response> take_and_list(const Request& keys) override;
   crdt::Replica& stored() override { return term_.partition.data(); }
