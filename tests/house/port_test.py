@@ -8,13 +8,14 @@ import tree
 # Each row has the beginning of a path, what such files must not contain, and what they should use instead.
 RULES = [
     ("region/resp/connection/pipeline",
-     re.compile(r"resp/transactions/|\b(?:Execution|Transaction|LockedGroups|SharedCommits|Control::exec|Way::exec|"
-                r"wants_isolation|forgoes_isolation)\b"),
+     re.compile(r"resp/transactions/|\b(?:Execution|Transaction|LockedGroups|SharedCommits|Control::exec|Way::exec)\b"),
      "a way of way.h"),
     ("region/resp/commands/",
-     re.compile(r"resp/connection/|\b(?:Attempt|is_part|is_patient|paused_for|wants_isolation|"
-                r"forgoes_isolation|delays_pipeline)\b"),
+     re.compile(r"resp/connection/|\b(?:Attempt|Isolation|RunsOn|is_step|is_patient|paused_for|"
+                r"awaits_isolation|delays_pipeline)\b"),
      "a function that Conversation offers to handlers"),
+    (("region/resp/connection/way", "region/resp/dispatch/fallback"), re.compile(r"\bis_in\b"),
+     "a flag or the keys of the command's row"),
 ]
 
 

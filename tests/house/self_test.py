@@ -69,7 +69,11 @@ class Port(HouseTest):
 
     def test_a_handler_does_not_read_how_it_is_driven(self):
         self.accepted(port_test.check, {"region/resp/commands/a.cc": "c.want_isolation();"})
-        self.refused(port_test.check, {"region/resp/commands/a.cc": "if (c.is_part) return;"}, "found is_part")
+        self.refused(port_test.check, {"region/resp/commands/a.cc": "if (c.is_step) return;"}, "found is_step")
+
+    def test_the_way_does_not_depend_on_a_family(self):
+        self.accepted(port_test.check, {"region/resp/connection/way.cc": "command.has(Command::kJoins);"})
+        self.refused(port_test.check, {"region/resp/connection/way.cc": 'command.is_in("set");'}, "found is_in")
 
 
 class Built(HouseTest):

@@ -115,6 +115,14 @@ TEST_CASE("ways: the manual's table of atomic commands agrees with way_of()", "[
   CHECK(separate == listed_as("separate"));
 }
 
+TEST_CASE("ways: the keys of a row show whether its command stores from sources", "[resp]") {
+  std::set<BytesView> stores;
+  for (const Command& command : all_commands())
+    if (stores_from_sources(command)) stores.insert(command.name);
+  CHECK(stores == std::set<BytesView>{"bitop", "pfmerge", "sdiffstore", "sinterstore", "sunionstore",
+                                      "zdiffstore", "zinterstore", "zrangestore", "zunionstore"});
+}
+
 TEST_CASE("ways: every write of one key lets the next write begin, unless it is listed", "[resp]") {
   const std::set<BytesView> exceptions{
       // These find out from their first reply whether they have to go on in portions.

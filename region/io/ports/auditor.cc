@@ -207,7 +207,7 @@ std::vector<audit::Event> Auditor::find_resolutions(const Request& transaction) 
     rest.remove_prefix(parser_.size());
     const auto& words = parser_.words();
     const resp::Command* command = words.size() > 3 ? resp::find_command(words[0]) : nullptr;
-    if (command != nullptr && command->has(resp::Command::kResolves))
+    if (command != nullptr && command->control == resp::Control::resolve)
       add({.op = Op::set_context,
            .key = Key(KeyView(words[1], transaction.key.database())),
            .args = {Bytes(words[3])}});

@@ -87,7 +87,7 @@ constexpr const char* kDeniesMonitor = "-monitor";
 std::vector<std::string> commands_needing(Command::Flag right) {
   std::vector<std::string> names;
   for (const Command& command : all_commands())
-    if (command.has(right) && !command.has(kUnsubscribes))
+    if (command.has(right) && !unsubscribes(command))
       names.emplace(command.has(kMatches | kOnShards) ? names.end() : names.begin(), command.name);
   return names;
 }
@@ -100,7 +100,7 @@ std::string rules_granting(Command::Flag right) {
 
 bool allows_any_needing(BytesView list, Command::Flag right) {
   return std::ranges::any_of(all_commands(), [&](const Command& command) {
-    return command.has(right) && !command.has(kUnsubscribes) && rules_allow(list, {&command});
+    return command.has(right) && !unsubscribes(command) && rules_allow(list, {&command});
   });
 }
 
@@ -133,7 +133,7 @@ bool is_deniable_at_older_nodes(BytesView name, BytesView list) {
   };
   const Command* command = find_command(name);
   if (name == "@pubsub" ||
-      (command != nullptr && command->has(kPublishes | kSubscribes) && !command->has(kUnsubscribes)))
+      (command != nullptr && command->has(kPublishes | kSubscribes) && !unsubscribes(*command)))
     return is_whole(kPublishes) && is_whole(kSubscribes);
   return name == "@admin" || name == "acl" || name == "module" || actions_named(name).empty();
 }

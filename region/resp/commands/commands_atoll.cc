@@ -142,8 +142,9 @@ constexpr Command kAtollCommands[] = {
      "Returns the context that identifies a key's siblings.", context},
     {"atoll.quorum", -1, kSetsQuorum | kRepeatable, kKeyless, "atoll",
      "Sets this connection's read and write quorums: r w [SLOPPY].", quorum},
-    {"atoll.set", -4, kWrite | kResolves, one_key(kChanges), "atoll",
-     "Overwrites the siblings that a context identifies: key value context [field].", set_over},
+    controlling(Control::resolve,
+                {"atoll.set", -4, kWrite, one_key(kChanges), "atoll",
+                 "Overwrites the siblings that a context identifies: key value context [field].", set_over}),
     {"atoll.siblings", -2, kReadOnly, one_key(kReads), "atoll",
      "Returns all concurrently written values: key [field].", siblings},
     controlling(

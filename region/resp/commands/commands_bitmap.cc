@@ -180,7 +180,7 @@ class SourcePages {
 
   SourcePages(Conversation& c, const Node& node, BytesView key, bool in_pages)
       : c_(c), next_(in_pages ? request_of(Op::pieces, key) : read_at_once(node, key)) {
-    if (in_pages && c.runs_on == RunsOn::locked_keys) ask_for_snapshot();
+    if (in_pages && c.has_draft() && !c.is_at_coordinator()) ask_for_snapshot();
   }
 
   const Request& next() const { return next_; }
@@ -256,7 +256,6 @@ Task<> bitop(Conversation& c, const Node& node) {
 
   // The result is stored in extents if any source is.
   const bool is_large = has_extents && result.extents() > kExtentsAtOnce;
-  c.want_isolation(is_large);
   if (is_large) co_await c.isolate();
   const size_t portion = is_large && c.has_draft() ? crdt::kPieceItemsMax : SIZE_MAX;
   Request store = request_of(has_extents           ? Op::store_extents

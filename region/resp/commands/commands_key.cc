@@ -51,7 +51,7 @@ void type(Call& call) {
 // Cluster clients add up the replies of all nodes, so each node lists only its share of the keys. Within a
 // transaction, a command covers the whole region.
 bool lists_share(const Conversation& c, const Node& node) {
-  return is_at_cluster_port(c) && c.runs_by_itself() && !node.slot_map->is_down;
+  return is_at_cluster_port(c) && !c.is_in_transaction() && !node.slot_map->is_down;
 }
 
 WalkedPartitions own_share(const Node& node) {
@@ -223,7 +223,7 @@ std::vector<Request> with_expired(std::vector<Request> listings) {
 Task<> flush(Conversation& c, const Node& node) {
   const bool with_journals = is_flush_with_journals({c.words.begin(), c.words.end()});
   if (!with_journals && !is_flush({c.words.begin(), c.words.end()})) co_return c.reply.error(kSyntax);
-  if (with_journals && !c.runs_by_itself())
+  if (with_journals && c.is_in_transaction())
     co_return c.reply.error(Failure(ErrorCode::not_offered,
                                     "found JOURNAL in a transaction or script; send this flush by itself"));
   const bool all = c.names_databases = equals(c.words.front(), "flushall");

@@ -40,10 +40,8 @@ void pop_from_list(Call& call) {
 Task<> lrange(Conversation& c, const Node&) {
   Request request = request_of(Op::lrange, c.words[1]);
   request.args = {c.words[2], c.words[3]};
-  if (c.is_at_coordinator())
-    region::arg::PageSize::set(request, kElementsAtOnce);
-  else if (c.runs_by_itself())
-    region::arg::PageSize::set(request, -static_cast<int64_t>(region::kElementsMax));
+  region::arg::PageSize::set(
+      request, limit_of_first_request(c, c.is_at_coordinator() ? kElementsAtOnce : region::kElementsMax));
   Response all = co_await c.ask_pages(std::move(request));
   if (!c.failed(all)) c.reply.strings(all.values);
 }

@@ -135,7 +135,7 @@ Task<> srandmember(Conversation& c, const Node&) {
   if (*count >= 0 || found.values.empty()) co_return c.reply.strings(found.values);
   size_t size = found.values.size(), bytes = 0;
   if (std::ssize(found.values) == among) {
-    c.forgo_isolation();  // The size decides only how often members repeat, so it needs no transaction.
+    c.want_isolation(false);  // The size decides only how often members repeat, so it needs no transaction.
     const Response all = co_await c.ask(request_of(Op::scard, c.words[1]));
     if (c.failed(all)) co_return;
     size = std::max(size, static_cast<size_t>(all.number));

@@ -241,7 +241,7 @@ class StreamRead {
 Task<> read_or_wait(Conversation& c, const Node& node, bool of_group) {
   StreamRead read(c, of_group);
   if (const char* fault = read.parse()) co_return c.reply.error(fault);
-  if (read.may_wait()) c.forgo_isolation();
+  if (read.may_wait()) c.want_isolation(false);
   const bool may_find_entries = !read.only_waits();
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   const bool reads_all_at_once = c.blocking.connection != 0 &&
@@ -309,7 +309,11 @@ constexpr Subcommand kOfXinfo[] = {
     {"stream", -3, "<key> [FULL [COUNT <count>]]", xinfo},
 };
 
-constexpr uint64_t kReadsStreamPages = kReadOnly | kOneStep;
+constexpr uint64_t kReadsStreamPages = kReadOnly | kOneStep | kJoins;
+
+uint64_t joins_unless_blocking(std::span<const BytesView> words) {
+  return std::ranges::any_of(words, [](BytesView word) { return equals(word, "block"); }) ? kNoFlags : kJoins;
+}
 
 constexpr Command kStreamCommands[] = {
     {"xack", -4, kFastWrite | kOnConsumers, one_key(kUpdates), "stream",
@@ -328,8 +332,8 @@ constexpr Command kStreamCommands[] = {
     since(Ability::format_15,
           {"xdelex", -5, kFastWrite, one_key(kRemoves), "stream", "Removes entries: KEEPREF, DELREF, ACKED.",
            plain<Op::xdelex, render_elements>}),
-    {"xgroup", -2, kWrite, key_at(kUpdates, 2), "stream", "Manages the consumer groups of a stream.", nullptr,
-     xgroup, kOfXgroup},
+    {"xgroup", -2, kWrite | kJoins, key_at(kUpdates, 2), "stream", "Manages the consumer groups of a stream.",
+     nullptr, xgroup, kOfXgroup},
     {"xinfo", -2, kReadOnly, key_at(kReads, 2), "stream",
      "Describes a stream, its groups or their consumers.", run_subcommand, nullptr, kOfXinfo},
     {"xlen", 2, kRead, one_key(kInspects), "stream", "Returns the number of entries of a stream.",
@@ -339,15 +343,17 @@ constexpr Command kStreamCommands[] = {
     {"xrange", -4, kReadsStreamPages, one_key(kReads), "stream", "Returns the entries in a range of ids.",
      nullptr, read_stream_pages<Op::xrange>},
     {"xread", -4, kReadOnly | kBlocks, stream_keys(kReads, 1), "stream",
-     "Returns the entries of streams behind given ids, and can wait for them.", nullptr, xread},
+     "Returns the entries of streams behind given ids, and can wait for them.", nullptr, xread,
+     kNoSubcommands, joins_unless_blocking},
     {"xreadgroup", -7, kWrite | kBlocks | kOnConsumers | kPops, stream_keys(kChanges, 4), "stream",
-     "Delivers entries to a consumer of a group, and can wait for them.", nullptr, xreadgroup},
+     "Delivers entries to a consumer of a group, and can wait for them.", nullptr, xreadgroup, kNoSubcommands,
+     joins_unless_blocking},
     {"xrevrange", -4, kReadsStreamPages, one_key(kReads), "stream",
      "Returns the entries in a range of ids, the last one first.", nullptr, read_stream_pages<Op::xrevrange>},
     {"xsetid", -3, kFastWrite, one_key(kUpdates), "stream", "Sets the last id of a stream.",
      plain<Op::xsetid, render_ok>},
-    {"xtrim", -4, kWrite | kOneStep, one_key(kRemoves), "stream", "Removes the oldest entries of a stream.",
-     nullptr, xtrim},
+    {"xtrim", -4, kWrite | kOneStep | kJoins, one_key(kRemoves), "stream",
+     "Removes the oldest entries of a stream.", nullptr, xtrim},
 };
 
 }  // namespace

@@ -12,6 +12,7 @@
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/each_group.h"
+#include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/repeated_reads.h"
 #include "region/resp/protocol/expiry.h"
 
@@ -334,7 +335,10 @@ constexpr Command kStringCommands[] = {
                                "Sets several keys: NX, XX, EX, PX, EXAT, PXAT, KEEPTTL.", nullptr, msetex,
                                kNoSubcommands, flags_of_msetex}),
     {"msetnx", -3, kWrite, key_range(kCreates, 1, -1, 2), "string",
-     "Sets several keys if none of them exists.", nullptr, msetnx},
+     "Sets several keys if none of them exists.", nullptr, msetnx, kNoSubcommands,
+     [](std::span<const BytesView> words) -> uint64_t {
+       return words.size() <= kElementsAtOnce ? kJoins : kNoFlags;
+     }},
     {"set", -3, kWrite | kOfCelery | kSwapsWithGet, varying_key(key_use_of_set), "string",
      "Sets a value: NX, XX, IFEQ, IFNE, IFDEQ, IFDNE, GET, EX, PX, EXAT, PXAT, KEEPTTL.", set},
     {"setnx", 3, kFastWrite, one_key(kCreates), "string", "Sets a value if the key does not exist.", setnx},

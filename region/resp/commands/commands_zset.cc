@@ -115,24 +115,24 @@ constexpr int64_t kRemovedAtomicallyMax = 300'000;
 // transaction, its first request removes either the whole range or nothing.
 Task<> remove_range(Conversation& c, const char* kind) {
   Request next = request_of(Op::zremrange, c.words[1]);
-  const auto limit = static_cast<int64_t>(portion_size(c));
   if (const char* error = add_range(next, kind, c.words[2], c.words[3])) {
     c.reply.error(error);
     co_return;
   }
   int64_t count = 0;
   for (bool is_first = true; !next.args.empty(); is_first = false) {
-    const bool wants_all = is_first && c.runs_by_itself();
+    const int64_t limit =
+        is_first ? limit_of_first_request(c, portion_size(c)) : static_cast<int64_t>(portion_size(c));
     Request portion = next;
-    region::arg::RemovalLimit::set(portion, wants_all ? -limit : limit);
+    region::arg::RemovalLimit::set(portion, limit);
     Response done = co_await c.ask(std::move(portion));
-    if (wants_all && done.outcome == region::Outcome::rejected && done.code == Errc::too_large) {
+    if (limit < 0 && done.outcome == region::Outcome::rejected && done.code == Errc::too_large) {
       Request size = next;
       size.op = Op::zcount;
       c.disregard_answers();
       const Response counted = co_await c.ask(std::move(size));
       if (c.failed(counted)) co_return;
-      if (counted.number > kRemovedAtomicallyMax) c.forgo_isolation();
+      if (counted.number > kRemovedAtomicallyMax) c.want_isolation(false);
       continue;
     }
     if (portion_failed(c, done, static_cast<size_t>(count))) co_return;
@@ -274,7 +274,7 @@ Task<> zrandmember(Conversation& c, const Node& node) {
 }
 
 constexpr const char* kSortedSetGroup = "sorted-set";
-constexpr uint64_t kReadsRange = kReadOnly | kOneStep;
+constexpr uint64_t kReadsRange = kReadOnly | kOneStep | kJoins;
 constexpr uint64_t kRemovesRange = kWrite | kLooksFirst;
 
 // The options of ZADD make its result depend on the earlier score, and all of them precede the first score.

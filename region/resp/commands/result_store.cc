@@ -44,16 +44,13 @@ Task<> store_result(Conversation& c, Op replace, BytesView key, bool is_source, 
   const bool has_scores = replace == Op::zreplace;
   const bool prefers_one = is_source || (!has_scores && !c.has_draft());
   const bool is_large = members > (prefers_one ? region::kElementsMax : kElementsAtOnce);
-  c.want_isolation(is_large);
-  if (is_large && !c.has_draft()) {
-    co_await c.isolate();
-    if (members > region::kElementsMax)
-      co_return c.reply.error(Failure(
-          ErrorCode::too_large, "the result for the key '" + printable_name(key) + "' has " +
-                                    std::to_string(members) +
-                                    " members, but a command that cannot lock its keys stores at most " +
-                                    std::to_string(region::kElementsMax) + "; nothing was done"));
-  }
+  if (is_large) co_await c.isolate();
+  if (!c.has_draft() && members > region::kElementsMax)
+    co_return c.reply.error(Failure(ErrorCode::too_large,
+                                    "the result for the key '" + printable_name(key) + "' has " +
+                                        std::to_string(members) +
+                                        " members, but a command that cannot lock its keys stores at most " +
+                                        std::to_string(region::kElementsMax) + "; nothing was done"));
   const bool is_split = is_large && c.has_draft();
   Request write = request_of(replace, key);
   region::arg::OntoSource::set(write, is_source);

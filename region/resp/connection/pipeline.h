@@ -174,8 +174,7 @@ class Pipeline {
   void note_cross_slot() { node_.statistics->cross_slot.note_client(session_, node_); }
   void refuse_for_memory(const Command& command);
   void reply_from_read_ahead(const Command& command, const std::vector<BytesView>& words);
-  void restart_as_lone(Slot& slot);
-  bool try_restart(uint32_t number);
+  void go_on_as_lone(Slot& slot);
   bool awaits_many_values() const;
   bool try_read_later(uint32_t number, const Response& first_page);
   void pause_group(Slot& slot);

@@ -81,6 +81,21 @@ void Pipeline::begin_task(const Command& command, const std::vector<BytesView>& 
     // Later commands would overtake the requests that this command has yet to send.
     block_later_commands(conversation);
   }
+  // A transaction must not begin after later commands may have used its keys.
+  if (barrier_ != &conversation) conversation.isolation = Isolation::never;
+}
+
+// Replaces the slot's task. Later commands may have changed the session, so the database and the user are
+// those of the old task.
+void Pipeline::go_on_as_lone(Slot& slot) {
+  const CommandRun dropped = std::move(slot.run);
+  const Conversation& old = *dropped.conversation();
+  Conversation& fresh = open_conversation(slot, {}, old.database, old.who, Hold(*node_.room));
+  if (barrier_ == &old) barrier_ = &fresh;
+  slot.is_exclusive = true;
+  ++exclusive_slots_;
+  begin_way(Way::lone, all_commands()[slot.command], {old.words.begin(), old.words.end()}, slot.run, node_);
+  note_pause(slot);
 }
 
 void Pipeline::begin_own(const std::function<Task<>(Conversation&)>& task, std::vector<Asked>& asked) {
@@ -166,11 +181,11 @@ void Pipeline::send_requests_of_task(uint32_t number, std::vector<Asked>& asked)
 void Pipeline::continue_task(uint32_t number, std::vector<Asked>& asked) {
   Slot& slot = slots_[number - first_slot_];
   if (!slot.run.is_suspended()) return end_task(number);
-  const Pause pause = slot.run.conversation()->paused_for();
-  if (pause != Pause::none && pause != Pause::isolation) return note_pause(slot);
+  const Conversation& conversation = *slot.run.conversation();
+  const bool is_isolated = conversation.awaits_isolation();
+  if (!is_isolated && conversation.paused_for() != Pause::none) return note_pause(slot);
   if (slot.open_read == OpenRead::first_request) pause_group(slot);
-  if (try_restart(number)) return;
-  pause == Pause::none ? send_requests_of_task(number, asked) : resume(number, {}, asked);
+  is_isolated ? go_on_as_lone(slot) : send_requests_of_task(number, asked);
 }
 
 void Pipeline::end_task(uint32_t number) {

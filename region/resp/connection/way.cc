@@ -42,14 +42,6 @@ bool stores_into_source(const Command& command, const std::vector<BytesView>& wo
   return std::ranges::count(keys, keys.front()) > 1;
 }
 
-// Returns whether a write fits into a transaction, or can go on in portions while its pipeline waits
-// (run_at_coordinator()).
-bool may_write_in_pipeline(const Command& command, const std::vector<BytesView>& words) {
-  if (command.is_in("string")) return combines_keys(command) && words.size() <= kElementsAtOnce;
-  return command.has(Command::kPops | Command::kLooksFirst) || command.is_in("stream") ||
-         stores_from_sources(command);
-}
-
 // Returns whether the session has chosen to be served this command without a quorum, which a transaction
 // needs. These conditions mirror region/core/routing/ways.cc, which decides if a request needs a quorum.
 bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
@@ -93,14 +85,11 @@ bool may_be_joined(const Command& command, const std::vector<BytesView>& words, 
   if (!node.stretched || command.routine == nullptr || session.tracking ||
       !node.cluster_has(Ability::bundled_pops) || command.has(Command::kScript) || is_atolls_own(command))
     return false;
-  // The ranges of these two types and XTRIM count as one step, but ask again if they are long.
-  const bool may_page =
-      command.is_in("stream") || (command.has(Command::kReadOnly) && command.is_in("sorted-set"));
-  if (command.has(Command::kOneStep) && !may_page) return false;
-  const auto is_block = [](BytesView word) { return equals(word, "block"); };
-  if (command.has(Command::kBlocks) && (!command.is_in("stream") || std::ranges::any_of(words, is_block)))
-    return false;
-  return (command.has(Command::kReadOnly | Command::kIsolated) || may_write_in_pipeline(command, words)) &&
+  // Such a write fits into a transaction, or goes on in portions while its pipeline waits (falls_back()).
+  constexpr uint64_t kFits = Command::kReadOnly | Command::kIsolated | Command::kPops | Command::kLooksFirst;
+  const bool may_delay = !command.has(Command::kOneStep | Command::kBlocks);
+  return ((may_delay && (command.has(kFits) || stores_from_sources(command))) ||
+          command.has(Command::kJoins, words)) &&
          Transaction::bytes_of(words) <= kOneRequestBytesMax &&
          key_of_sole_group(command, words, session.database, node.placement).has_value();
 }
@@ -149,6 +138,9 @@ void begin_way(Way way, const Command& command, const std::vector<BytesView>& wo
     return c.run(run_at_coordinator(c, node));
   }
   if (way == Way::each_group) c.attempt = Attempt::each_group;
+  const bool is_probe = has_harmless_first_round(command, words);
+  if ((is_probe || stores_from_sources(command)) && can_be_lone(command, words, *c.session, node))
+    c.isolation = is_probe ? Isolation::for_second_round : Isolation::on_request;
   Call call{Words<BytesView>(words), *c.session, node, c.random, c.reply};
   run.begin(command, call, RunsOn::port);
 }
@@ -160,13 +152,6 @@ void make_patient(region::Request& request, const Session& session) {
   // A commit across groups keeps its other locks while it waits for a lost request.
   if (region::arg::HasCommitStep::of(request)) return;
   if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
-}
-
-bool restarts_as_transaction(const Command& command, const Conversation& c, const Node& node) {
-  if (c.forgoes_isolation() && !c.wants_isolation()) return false;
-  const std::vector<BytesView> words(c.words.begin(), c.words.end());
-  return (c.wants_isolation() || has_harmless_first_round(command, words)) &&
-         can_be_lone(command, words, *c.session, node);
 }
 
 }  // namespace atolldb::resp

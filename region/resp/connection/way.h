@@ -9,7 +9,7 @@
 namespace atolldb::resp {
 
 enum class Way : uint8_t {
-  // The command's own task runs at the port. Some such commands restart as `lone` if they ask a second time.
+  // The command's own task runs at the port. The command goes on as `lone` if it awaits isolation.
   direct,
   // This is `direct` for a pipelined read of one key. Later commands begin while its first request is in
   // flight, because that request usually completes the read (request_order.h).
@@ -43,8 +43,5 @@ void begin_way(Way way, const Command& command, const std::vector<BytesView>& wo
 void make_patient(region::Request& request, const Session& session);
 // This extends the timeout, because large commands on one key run one at a time and may each take seconds.
 inline constexpr uint32_t kLonePatienceMs = 30'000;
-
-// Returns whether a direct command that asks a second time, or asks for isolation, begins again as Way::lone.
-bool restarts_as_transaction(const Command& command, const Conversation& c, const Node& node);
 
 }  // namespace atolldb::resp

@@ -18,7 +18,7 @@ pubsub::Kind kind_of(const Command& command) {
 bool may_use_channels(const region::Access& access, region::Who who, const Command& command,
                       const std::vector<BytesView>& words) {
   if ((command.flags & Command::kPublishes) != 0) return access.may(who, region::Need::publish, words[1]);
-  if ((command.flags & Command::kSubscribes) == 0 || command.has(Command::kUnsubscribes)) return true;
+  if ((command.flags & Command::kSubscribes) == 0 || unsubscribes(command)) return true;
   const bool is_pattern = kind_of(command) == pubsub::Kind::pattern;
   return std::all_of(words.begin() + 1, words.end(),
                      [&](BytesView name) { return access.may_subscribe(who, name, is_pattern); });

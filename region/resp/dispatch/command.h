@@ -55,7 +55,7 @@ struct Subcommand {
 inline constexpr std::span<const Subcommand> kNoSubcommands;
 
 // Names the few commands that other code has to recognize one by one.
-enum class Control : uint8_t { none, multi, exec, select, hello, reset, token };
+enum class Control : uint8_t { none, multi, exec, select, hello, reset, token, resolve };
 
 struct Command {
   enum Flag : uint64_t {
@@ -73,7 +73,7 @@ struct Command {
     kOneStep = 1ULL << 8,       // makes one round of requests, so later commands need not wait
     kPortions = 1ULL << 9,      // a coroutine that sends its arguments in batches, not in one request each
     kSplitsItems = 1ULL << 10,  // sends very many members or fields in portions (portions.h)
-    kSplitsPairs = 1ULL << 11,  // does so with pairs of a field and a value
+    kJoins = 1ULL << 11,        // can be one call of its coordinator, although its other flags do not say so
     kLooksFirst = 1ULL << 12,   // a write whose first round of requests either completes it or has no effect
     kIsolated = 1ULL << 13,     // runs only in a transaction or script; with kOneStep, has one key
     kReadsAhead = 1ULL << 14,   // returns the strings at its keys, which read_ahead.h may fetch together
@@ -94,39 +94,37 @@ struct Command {
     kOtherDatabase = 1ULL << 27,  // may put its destination into another database
     kPublishes = 1ULL << 28,      // its first argument is a channel, and its second a message
     kSubscribes = 1ULL << 29,     // changes the connection's subscriptions
-    kUnsubscribes = 1ULL << 30,   // only ends subscriptions, which needs no right
-    kOnShards = 1ULL << 31,
+    kOnShards = 1ULL << 30,
 
     // These flags describe the command's effect on data.
-    kEnqueues = 1ULL << 32,      // may make an entry in a queue, and gets an EntryKind of its own
-    kMoves = 1ULL << 33,         // removes from its first key what it writes to the other
-    kPops = 1ULL << 34,          // its reply has the only copy of the data that it takes
-    kSwaps = 1ULL << 35,         // pops, and also stores data
-    kSwapsWithGet = 1ULL << 36,  // does so with the option GET, or with SET on a bitmap
-    kClears = 1ULL << 37,        // may delete a whole list at once
-    kResolves = 1ULL << 38,      // overwrites the siblings that its third argument identifies
-    kIncrements = 1ULL << 39,    // fails on an integer overflow in Redis, too
-    kOnConsumers = 1ULL << 40,   // changes only a stream's consumer groups, and none of its entries
-    kRepeatable = 1ULL << 41,    // is harmless to run twice
-    kOfCelery = 1ULL << 42,      // is part of a Celery worker's bookkeeping (hang_up.cc)
+    kEnqueues = 1ULL << 31,      // may make an entry in a queue, and gets an EntryKind of its own
+    kMoves = 1ULL << 32,         // removes from its first key what it writes to the other
+    kPops = 1ULL << 33,          // its reply has the only copy of the data that it takes
+    kSwaps = 1ULL << 34,         // pops, and also stores data
+    kSwapsWithGet = 1ULL << 35,  // does so with the option GET, or with SET on a bitmap
+    kClears = 1ULL << 36,        // may delete a whole list at once
+    kIncrements = 1ULL << 37,    // fails on an integer overflow in Redis, too
+    kOnConsumers = 1ULL << 38,   // changes only a stream's consumer groups, and none of its entries
+    kRepeatable = 1ULL << 39,    // is harmless to run twice
+    kOfCelery = 1ULL << 40,      // is part of a Celery worker's bookkeeping (hang_up.cc)
 
     // These flags describe costs, from which timeouts and the budgets of scripts follow.
-    kReadsValues = 1ULL << 43,  // reads values that may be large, as even the deletion of a hash does
-    kWalksItems = 1ULL << 44,   // may walk a whole collection in one request
-    kHasCount = 1ULL << 45,     // pops or draws as many items as its optional second argument says
-    kMatches = 1ULL << 46,      // matches a pattern against channels, or against all that it reads
+    kReadsValues = 1ULL << 41,  // reads values that may be large, as even the deletion of a hash does
+    kWalksItems = 1ULL << 42,   // may walk a whole collection in one request
+    kHasCount = 1ULL << 43,     // pops or draws as many items as its optional second argument says
+    kMatches = 1ULL << 44,      // matches a pattern against channels, or against all that it reads
 
     // These flags name the state of the connection or node that the command controls.
-    kMarksNext = 1ULL << 49,      // only says whether the client will cache the next command's reply
-    kAuthenticates = 1ULL << 50,  // may change the connection's user
-    kChecksHealth = 1ULL << 51,   // may fail while applications should use another region
-    kSetsQuorum = 1ULL << 52,     // the commands before it have to be answered first
-    kOnCopies = 1ULL << 53,  // concerns the copies of finished writes, so it cannot be part of a transaction
-    kMutes = 1ULL << 55,     // turns replies off or on
-    kOnConnection = 1ULL << 57,  // concerns other state, for which the other ports have no substitute
-    kShowsSlots = 1ULL << 58,    // gives the client a slot map
-    kConfigures = 1ULL << 59,    // stores a setting or a script in the node
-    kTracks = 1ULL << 63,        // turns client-side caching on or off
+    kMarksNext = 1ULL << 45,      // only says whether the client will cache the next command's reply
+    kAuthenticates = 1ULL << 46,  // may change the connection's user
+    kChecksHealth = 1ULL << 47,   // may fail while applications should use another region
+    kSetsQuorum = 1ULL << 48,     // the commands before it have to be answered first
+    kOnCopies = 1ULL << 49,  // concerns the copies of finished writes, so it cannot be part of a transaction
+    kMutes = 1ULL << 50,     // turns replies off or on
+    kOnConnection = 1ULL << 51,  // concerns other state, for which the other ports have no substitute
+    kShowsSlots = 1ULL << 52,    // gives the client a slot map
+    kConfigures = 1ULL << 53,    // stores a setting or a script in the node
+    kTracks = 1ULL << 54,        // turns client-side caching on or off
 
     kNoFlags = 0,
     kRead = kReadOnly | kFast,
@@ -236,6 +234,15 @@ constexpr bool looks_at_all_keys(const Command& command) {
 }
 constexpr bool watches_keys(const Command& command) {
   return command.has(Command::kAtOnce) && !command.keys.empty();
+}
+// Returns whether the command only ends subscriptions, which needs neither a channel nor a right.
+constexpr bool unsubscribes(const Command& command) {
+  return command.has(Command::kSubscribes) && command.arity == -1;
+}
+// Returns whether the command stores into its first key what it computes from the others, as SUNIONSTORE
+// does.
+constexpr bool stores_from_sources(const Command& command) {
+  return command.has(Command::kWrite) && !command.has(Command::kIsolated) && !writes_key_at(command, 1);
 }
 // Returns what the command does to its first key, or 0.
 constexpr uint16_t key_use(const Command& command) { return command.keys.front().use; }

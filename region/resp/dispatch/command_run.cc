@@ -37,7 +37,7 @@ void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
   constexpr uint64_t kLooksUp = Command::kReadOnly | Command::kReadsValues;
   if (site == RunsOn::write_buffer && may_remove_many(*call.request))
     return begin_coroutine(command, call, site);
-  if (!command.has(kLooksUp | Command::kSplitsItems | Command::kSplitsPairs)) return;
+  if (!command.has(kLooksUp | Command::kSplitsItems)) return;
   if (comes_in_portions(command, call.words.size())) return begin_coroutine(command, call, site);
   if (command.has(kLooksUp)) lookup_ = call.request->op;
   lookup_database_ = call.session.database;

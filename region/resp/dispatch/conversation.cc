@@ -55,12 +55,6 @@ void Conversation::begin(std::vector<region::Request>&& requests) {
   hold_.shrink_to(command_bytes_ + kept_);
 }
 
-Task<> Conversation::isolate() {
-  wants_isolation_ = true;
-  if (runs_by_itself()) co_await pause(Pause::isolation);
-  wants_isolation_ = has_draft();
-}
-
 std::vector<Conversation::Asked> Conversation::take_asked() {
   if (nested_ != nullptr) return nested_->take_asked();
   std::vector<Asked> out;
@@ -144,7 +138,8 @@ bool Conversation::try_hold(size_t bytes) {
       !room->is_half_full())
     return hold_.grow(bytes);
   // The command restarts as a transaction first, because a later restart would lose the reserve.
-  if (!has_draft() && !std::exchange(wants_isolation_, true)) return hold_.grow(bytes);
+  want_isolation();
+  if (isolation != Isolation::never) return hold_.grow(bytes);
   reserve_ = room->try_take_reserve();
   if (!reserve_) return false;
   Hold moved(*reserve_);

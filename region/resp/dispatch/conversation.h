@@ -54,6 +54,9 @@ enum class RunsOn : uint8_t {
   locked_keys,   // The handler runs at the port, and uses the drafts of several groups (locked_groups.h).
 };
 
+// Says when a task at the port is dropped, so that its command runs as a transaction instead (way.h).
+enum class Isolation : uint8_t { never, on_request, for_second_round };
+
 class Conversation {
   const std::vector<Bytes> command_;
 
@@ -85,7 +88,9 @@ class Conversation {
   bool names_databases = false;
   Attempt attempt = Attempt::none;
   RunsOn runs_on = RunsOn::port;
-  bool is_part = false;           // The command runs at the port, as a step of a transaction or a fallback.
+  Isolation isolation = Isolation::never;
+  bool is_step = false;               // The command runs at the port, as a step of a transaction.
+  bool needs_several_writes = false;  // The task has called isolate().
   bool has_run = false;           // Even an error in the reply means that the command ran, as in a script.
   bool has_lost_writes = false;   // A transaction has stopped, and its writes may not have taken effect.
   bool is_patient = false;        // The requests may wait longer than others for their keys.
@@ -184,15 +189,18 @@ class Conversation {
 
   bool is_at_coordinator() const { return runs_on == RunsOn::write_buffer; }
   bool has_draft() const { return runs_on != RunsOn::port; }
+  bool is_in_transaction() const { return has_draft() || is_step; }
 
-  // A command that runs by itself starts again as a transaction if it asks a second time (way.h). These
-  // functions let a handler depart from that rule.
-  bool runs_by_itself() const { return !has_draft() && !is_part; }
-  void forgo_isolation() { forgoes_isolation_ = true; }
-  // The command needs several writes, so it starts again at its next request, whatever its row says.
-  void want_isolation(bool is_wanted = true) { wants_isolation_ = is_wanted; }
-  // Starts the command again at once. The task goes on only if that is impossible.
-  Task<> isolate();
+  // Says whether the next round of requests has to be atomic with the earlier rounds.
+  void want_isolation(bool is_wanted = true) {
+    if (isolation != Isolation::never)
+      isolation = is_wanted ? Isolation::for_second_round : Isolation::on_request;
+  }
+  // Announces several writes. The task goes on only if it has a draft, or if it cannot get one.
+  Task<> isolate() {
+    needs_several_writes = true;
+    if (isolation != Isolation::never) co_await pause(Pause::isolation);
+  }
   // Makes later commands wait for a command with the flag Command::kOneStep, which will ask again.
   void delay_pipeline(bool is_needed = true) { delays_pipeline_ |= is_needed; }
 
@@ -246,8 +254,10 @@ class Conversation {
   Conversation& active() { return nested_ != nullptr ? *nested_ : *this; }
   Pause paused_for() const { return nested_ != nullptr ? nested_->pause_ : pause_; }
   Instant resumes_at() const { return nested_ != nullptr ? nested_->resumes_at_ : resumes_at_; }
-  bool forgoes_isolation() const { return forgoes_isolation_; }
-  bool wants_isolation() const { return wants_isolation_; }
+  bool awaits_isolation() const {
+    return pause_ == Pause::none ? isolation == Isolation::for_second_round && questions_ > 1
+                                 : pause_ == Pause::isolation;
+  }
   bool delays_pipeline() const { return delays_pipeline_; }
   Op op_of(uint32_t number) const { return asked_[number].op; }
   bool is_at_first_request() const { return questions_ == 1 && asked_.size() == 1; }
@@ -285,8 +295,7 @@ class Conversation {
   std::function<void(const Response&)> note_nested_;
   Instant resumes_at_;
   Pause pause_ = Pause::none;
-  bool forgoes_isolation_ = false, wants_isolation_ = false, delays_pipeline_ = false;
-  bool has_read_too_much_ = false, size_error_lacks_key_ = false;
+  bool delays_pipeline_ = false, has_read_too_much_ = false, size_error_lacks_key_ = false;
 };
 
 }  // namespace atolldb::resp

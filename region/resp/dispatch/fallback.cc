@@ -2,8 +2,6 @@
 
 #include <vector>
 
-#include "region/resp/dispatch/one_group.h"
-
 namespace atolldb::resp {
 
 namespace {
@@ -11,8 +9,7 @@ namespace {
 // Only a removal that has joined a pipeline (Way::joined) calls a group with one key.
 bool removes_items(const Command& command) {
   return command.has(Command::kWrite) && !may_name_several_keys(command) &&
-         !command.has(Command::kPops | Command::kBlocks | Command::kOnConsumers) &&
-         (command.is_in("sorted-set") || command.is_in("stream"));
+         command.has(Command::kLooksFirst | Command::kJoins);
 }
 
 }  // namespace

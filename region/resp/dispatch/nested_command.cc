@@ -21,7 +21,7 @@ std::optional<Failure> open_task(CommandRun& run, Conversation& outer, const Nod
   if (!hold.grow(task_bytes(*queued.command, words))) return Failure(ErrorCode::busy, kNoRoomForCommands);
   Conversation& inner = run.open(std::vector(queued.words), setting.protocol, setting.database, node,
                                  outer.random, std::move(hold));
-  inner.is_part = true;
+  inner.is_step = true;
   inner.who = setting.who;
   inner.writes = queued.command->has(Command::kWrite);
   inner.session = outer.session;

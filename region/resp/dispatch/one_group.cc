@@ -59,13 +59,6 @@ bool spans_one_group(const Command& command, std::span<const BytesView> words, u
          std::ranges::any_of(keys_of(command, words), [&](BytesView key) { return key != first->bytes(); });
 }
 
-bool stores_from_sources(const Command& command) {
-  return command.has(Command::kWrite) && may_name_several_keys(command) &&
-         !command.has(Command::kPops | Command::kMoves | Command::kBlocks) &&
-         (command.is_in("set") || command.is_in("sorted-set") || command.is_in("bitmap") ||
-          command.is_in("hyperloglog"));
-}
-
 GroupCall call_on_keys(const Conversation& c, const Node& node, const std::vector<BytesView>& words,
                        const std::vector<KeyView>& keys) {
   GroupCall call(keys.front(), c.writes);
@@ -100,7 +93,6 @@ Task<> run_at_coordinator(Conversation& c, const Node& node) {
   Response response = co_await c.ask_replies(call);
   c.who = user;
   if (!falls_back(c, response)) co_return write_last_reply(c, std::move(response));
-  c.is_part = true;
   co_await find_command(c.words.front())->routine(c, node);
 }
 

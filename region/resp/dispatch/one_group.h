@@ -19,9 +19,6 @@ std::optional<KeyView> key_of_sole_group(const Command& command, std::span<const
 bool spans_one_group(const Command& command, std::span<const BytesView> words, uint8_t database,
                      const Placement& placement);
 
-// Returns whether the command is BITOP, PFMERGE, or stores a combination or range of sets or sorted sets.
-bool stores_from_sources(const Command& command);
-
 // Returns a call whose transaction consists of the command `words`. The first key outlives the call.
 GroupCall call_on_keys(const Conversation& c, const Node& node, const std::vector<BytesView>& words,
                        const std::vector<KeyView>& keys);

@@ -22,9 +22,14 @@ inline size_t portion_size(const Conversation& conversation) {
 
 // Returns whether a command of so many `words` names more than kElementsAtOnce members or fields.
 inline bool comes_in_portions(const Command& command, size_t words) {
-  if (words <= 2 + kElementsAtOnce) return false;
-  return command.has(Command::kSplitsItems) ||
-         (command.has(Command::kSplitsPairs) && words % 2 == 0 && words > 2 + 2 * kElementsAtOnce);
+  if (words <= 2 + kElementsAtOnce || !command.has(Command::kSplitsItems)) return false;
+  const auto words_of_item = static_cast<size_t>(-command.arity - 2);  // The shortest command has one item.
+  return (words - 2) % words_of_item == 0 && words - 2 > words_of_item * kElementsAtOnce;
+}
+// Returns the limit for the first request of a range. A negative limit asks for the whole range or for next
+// to nothing, because a second request would discard the first one's work.
+inline int64_t limit_of_first_request(const Conversation& c, size_t limit) {
+  return static_cast<int64_t>(limit) * (c.isolation == Isolation::for_second_round ? -1 : 1);
 }
 // Returns whether the request may remove many items that it does not name. Only a write buffer can split it.
 bool may_remove_many(const Request& request);

@@ -31,11 +31,6 @@ inline bool combines_keys(const Command& command) {
 inline bool moves_from_first_key(const Command& command) {
   return command.has(Command::kMoves | Command::kSwaps);
 }
-// Returns whether a command that combines keys stores its result, which needs a draft if it is large.
-inline bool stores_combination(const Command& command) {
-  return command.has(Command::kWrite) &&
-         (command.is_in("set") || command.is_in("sorted-set") || command.is_in("bitmap"));
-}
 
 class KeyCommands final : public region::TransactionCommands {
  public:

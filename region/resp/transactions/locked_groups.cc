@@ -492,9 +492,9 @@ bool LockedGroups::accept_reply(uint32_t command, Conversation& ended, const Ref
   if (ended.is_cut_short && std::ranges::any_of(std::span(plan.commands()).subspan(command), destroys))
     refusal = {Errc::too_large, kWriteAfterShortRead};
   const Command& row = *plan.commands()[command].command;
-  if (refusal && (!plan.is_lone() || ended.wants_isolation() || refusal->code == Errc::busy ||
-                  row.has(Command::kIsolated) || !stores_combination(row) || row.has(Command::kMoves)))
-    return fail(region::rejected(*refusal));
+  // A lone store that makes only one write has nothing to undo, so its refusal is simply its reply.
+  const bool is_one_write = plan.is_lone() && stores_from_sources(row) && !ended.needs_several_writes;
+  if (refusal && (!is_one_write || refusal->code == Errc::busy)) return fail(region::rejected(*refusal));
   combined_replies.emplace_back(command, std::move(ended.output));
   return true;
 }

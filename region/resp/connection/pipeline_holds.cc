@@ -1,4 +1,5 @@
-// The part of Pipeline that starts a command again in another form: as a transaction, or key by key.
+// The part of Pipeline that holds later commands back while an open read or a refused call of their group
+// goes on with further requests.
 
 #include <algorithm>
 #include <utility>
@@ -8,37 +9,6 @@
 #include "region/resp/dispatch/fallback.h"
 
 namespace atolldb::resp {
-
-// -- Lone commands
-
-// Replaces the slot's task. Later commands may have changed the session, so the database and the user are
-// those of the old task.
-void Pipeline::restart_as_lone(Slot& slot) {
-  const CommandRun dropped = std::move(slot.run);
-  const Conversation& old = *dropped.conversation();
-  Conversation& fresh = open_conversation(slot, {}, old.database, old.who, Hold(*node_.room));
-  if (barrier_ == &old) barrier_ = &fresh;
-  slot.is_exclusive = true;
-  ++exclusive_slots_;
-  begin_way(Way::lone, all_commands()[slot.command], {old.words.begin(), old.words.end()}, slot.run, node_);
-  note_pause(slot);
-}
-
-// Restarts a suspended task as a lone command if needed. That is possible only while no later command can
-// have used the command's keys.
-bool Pipeline::try_restart(uint32_t number) {
-  Slot& slot = slots_[number - first_slot_];
-  Conversation& conversation = *slot.run.conversation();
-  const bool asks_again =
-      conversation.is_past_first_question() || conversation.paused_for() != Conversation::Pause::none;
-  if (!asks_again || slot.is_exclusive || splits_.contains(number) ||
-      (barrier_ != &conversation && slot.open_read == OpenRead::none))
-    return false;
-  const bool restarts = restarts_as_transaction(all_commands()[slot.command], conversation, node_);
-  conversation.forgo_isolation();  // A task that goes on restarts later only if it asks for isolation.
-  if (restarts) restart_as_lone(slot);
-  return restarts;
-}
 
 // -- Open reads
 
@@ -75,7 +45,7 @@ bool Pipeline::try_read_later(uint32_t number, const Response& first_page) {
     return false;
   Slot& slot = slots_[number - first_slot_];
   pause_group(slot);
-  restart_as_lone(slot);
+  go_on_as_lone(slot);
   return true;
 }
 
