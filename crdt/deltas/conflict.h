@@ -16,6 +16,7 @@ namespace atolldb::crdt {
 
 struct Conflict {
   bool lost = false;
+  bool has_expired = false;  // An EXPIRE that had not seen the value has removed it.
   RowTag row{};  // the tag of the row that holds or held the value; its data type restores the conflict
   Hidden what = Hidden::value;
   std::optional<Bytes> field;  // of a map, that holds the value

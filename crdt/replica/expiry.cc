@@ -365,6 +365,7 @@ size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored,
   record.until_ms = std::min(l.until_ms, key.replica().time() + kExpiryRecordMs);
   if (find_part(delta, name_of(record)) != nullptr) return 0;
   delta.parts.push_back(journal_part(delta.dot(), record));
+  delta.parts.back().live.front().since_ms = key.replica().time();
   return delta.parts.back().subject.size();
 }
 

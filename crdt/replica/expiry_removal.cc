@@ -161,8 +161,10 @@ class Removal {
 
   void record_expired_head(const Live& head) {
     if (head.until_ms <= replica_.time() || canary("expired_extents_not_journalled")) return;
+    const size_t before = delta_.parts.size();
     loss_of_whole(key_, ExtentString::of_expired(key_, head))
         .journal(delta_, replica_.time() + kExpiryRecordMs);
+    if (delta_.parts.size() > before) delta_.parts.back().live.front().since_ms = replica_.time();
     unite_parts(delta_);
   }
 

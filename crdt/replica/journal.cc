@@ -83,6 +83,7 @@ Conflict lost_conflict(JournalRecord&& record, const std::vector<Live>& live) {
   const bool names_winner = !out.by.empty();
   for (const Live& l : live) {
     if (!names_winner) out.by.push_back(l.dot);
+    out.has_expired |= l.since_ms != 0;
     out.until_ms = l.until_ms;  // Every dot of the record carries the lost value's expiry time.
   }
   return out;

@@ -69,6 +69,7 @@ struct Origin {
   uint16_t fenced_databases = 0;    // Bit d says that the deletes of database d leave fences.
   uint16_t cache_databases = 0;     // Bit d says that database d is a cache.
   bool marks_sums = false;          // There are several regions, and all nodes read Live::is_copied_sum.
+  bool marks_item_sums = false;     // The same holds, and all nodes read that flag in fields and scores.
   bool has_patches = false;         // There are several regions, and all nodes read the patches of strings.
   bool has_key_fences = false;      // All nodes merge the fences of whole keys.
   uint16_t volatile_databases = 0;  // Bit d says that the cache in database d spares keys without a TTL.

@@ -73,7 +73,8 @@ struct Live {
   // A field stores each HEXPIRE or HPERSIST like a sibling, which no reader sees (field_ttls.h).
   bool is_field_timer = false;
   ValueForm form = ValueForm::whole;
-  // The string is a copy of a counter's sum. An equal concurrent copy may stand for other increments.
+  // The value is a copy of a counter's sum, or a copied number in a field or score, which may be such a sum.
+  // An equal concurrent copy may stand for other increments.
   bool is_copied_sum = false;
   Hlc hlc;                     // of a sibling
   Bytes value;                 // of a sibling
@@ -89,6 +90,7 @@ struct Live {
   // - A sibling has kept the TTL of the values that it replaced, and that TTL has been in force since then.
   // - A field's total was written after the field timers that had passed by then.
   // - A field timer was written then, and also ends concurrent increments that have no TTL.
+  // - A journal record was written then, because an EXPIRE had removed its value.
   uint64_t since_ms = 0;
   // This list is empty before format 15, in a cluster of one region, and on most values.
   // - A score already includes each listed total up to the listed increment (rule 54 of replication.md).

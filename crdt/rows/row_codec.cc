@@ -199,8 +199,9 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
       return "an invalid head of a string";
   for (Live& l : live)  // The bit in the deadline of a head without layers marks a stub.
     if (l.timed && l.is_head() && layers_of(l).empty()) std::swap(l.timed, l.superseded);
-  if (has_lives && tag != RowTag::string && std::ranges::any_of(live, &Live::is_copied_sum))
-    return "a copied sum outside a string";
+  if (has_lives && tag != RowTag::string && tag != RowTag::field && tag != RowTag::scored &&
+      std::ranges::any_of(live, &Live::is_copied_sum))
+    return "a copied sum outside a string, field or score";
   if (has_lives && tag != RowTag::field && tag != RowTag::journal && any_field_ttl(live))
     return "the TTL of a field outside a hash";
   return any || has_lives || !timers.empty() ? nullptr : "deadlines that say nothing";

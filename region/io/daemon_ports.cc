@@ -34,6 +34,8 @@ bool has_ability(const node::Engine& engine, resp::Ability ability) {
     case Ability::wide_updates:
     case Ability::forwarded_transactions:
       return engine.allows(Feature::wide_updates);
+    case Ability::copied_item_sums:
+      return engine.allows(Feature::copied_item_sums);
   }
   return false;
 }

@@ -67,7 +67,7 @@ using WaitMs = Field<uint32_t, int64_t{UINT32_MAX} << 16, Op::await_copies>;
 using OnlyTypeOf = Choice<Op{UINT8_MAX}, Op::del>;
 // These two are sets of the public flags that begin with kIfNone, and with kOnlyNew.
 using TtlConditions = Number<Op::expire, Op::getex, Op::hexpire>;
-using ZaddOptions = Number<Op::zadd, Op::zadd_if>;
+using ZaddOptions = Field<int64_t, ~int64_t{0x800}, Op::zadd, Op::zadd_if>;
 using IfNoField = Flag<1, Op::hsetex>;
 using IfAllFields = Flag<2, Op::hsetex>;
 using Descending = Flag<kDescending, Op::zrange, Op::zrank>;
@@ -78,8 +78,9 @@ using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 // The write depends on what its command has found in the key, so it leaves expired values in place, as SET NX
 // does. Nodes before version 0.6 ignore this flag and the next.
 using SparesExpired = Flag<0x100, Op::set, Op::store_extents, Op::del, Op::hset>;
-// The value is a copy of a counter's sum. Nodes before version 0.7 ignore this flag.
-using OfCopiedSum = Flag<0x800, Op::set>;
+// The value is a copy of a counter's sum, or the numbers among the items may be such copies. Nodes before
+// version 0.7 ignore this flag on `set`. The other operations need Feature::copied_item_sums.
+using OfCopiedSum = Flag<0x800, Op::set, Op::hset, Op::zadd, Op::zreplace, Op::add_piece>;
 using WithExpired = Flag<1, Op::keys>;  // The page also lists the expired keys that are still stored.
 // The page may count its keys in `hidden` instead of listing them, and then sets `found`.
 using MayCount = Flag<2, Op::keys>;

@@ -39,12 +39,14 @@ struct ConflictEntry {
   crdt::Type item_of = crdt::Type::none;
   // The type of the key, if the conflict is a whole sorted set or list. Use shown_collection().
   crdt::Type shown_type = crdt::Type::none;
+  bool has_expired = false;  // See crdt::Conflict. Nodes before version 0.8 do not record this cause.
   void fields(auto& io) {
     io(id, key, lost, what, in_field, field, value, value_bytes, dot, wall_ms, by, shown, shown_bytes,
        shown_dot, shown_ms);
-    const bool has_types = item_of != crdt::Type::none || shown_type != crdt::Type::none;
+    const bool has_types = item_of != crdt::Type::none || shown_type != crdt::Type::none || has_expired;
     io.behind(until_ms != 0 || !context.empty() || has_types, until_ms, context);
     io.behind(has_types, item_of, shown_type);
+    io.behind(has_expired, has_expired);
   }
 };
 

@@ -219,14 +219,24 @@ for asked in questions:
 
     def test_equal_values_are_no_conflict_unless_they_may_be_copies_of_counters(self) -> None:
         self.pipeline("eu", [("RPUSH", "list", "old"), ("HINCRBY", "{k}source", "n", 10)])
-        writes: list[Words] = [("HSET", "hash", "f", "text"), ("LSET", "list", 0, "new"),
-                               ("HINCRBY", "{k}source", "n", 5), ("COPY", "{k}source", "{k}copy")]
+        writes: list[Words] = [("HSET", "hash", "f", "text", "age", 30), ("LSET", "list", 0, "new"),
+                               ("ZADD", "board", 7, "ada"), ("HINCRBY", "{k}source", "n", 5),
+                               ("HSET", "{k}source", "name", "text"), ("COPY", "{k}source", "{k}copy"),
+                               ("HEXPIRE", "{k}source", 600, "FIELDS", 1, "name"), ("COPY", "{k}source", "timed"),
+                               ("ZINCRBY", "points", 5, "ada"), ("ZUNIONSTORE", "sum", 1, "points"),
+                               ("ZRANGESTORE", "range", "points", 0, -1), ("COPY", "points", "scores")]
         self.diverge(writes, writes)
-        self.assertEqual(self.keys(), ["{k}copy"])
-        self.assertEqual(self.keys("--equal"), ["{k}copy"])
-        self.assertEqual(self.cluster.metrics("eu-1")["atoll_conflicts_open"], 1)
-        self.pipeline("eu", [("HSET", "hash", "f", "other"), ("LPOP", "list")])
+        copies = ["range", "scores", "sum", "timed", "{k}copy"]
+        self.assertEqual((self.keys(), self.keys("--equal")), (copies, copies))
+        self.assertEqual(self.cluster.metrics("eu-1")["atoll_conflicts_open"], len(copies))
+        self.pipeline("eu", [("HSET", "hash", "f", "other", "age", 31), ("LPOP", "list"), ("ZREM", "board", "ada")])
         self.assertEqual(self.listed("--lost"), [])
+
+    def test_every_portion_of_a_large_stored_result_counts_as_a_copy(self) -> None:
+        members = 5_000
+        self.pipeline("eu", [("ZADD", "points", *(word for n in range(members) for word in (n, n)))])
+        self.diverge([("ZUNIONSTORE", "sum", 1, "points")], [("ZUNIONSTORE", "sum", 1, "points")])
+        self.assertEqual(self.cluster.metrics("eu-1")["atoll_conflicts_open"], members)
 
     def test_one_filter_selects_and_a_summary_groups(self) -> None:
         def writes(name: str) -> list[Words]:
@@ -266,6 +276,7 @@ for asked in questions:
         self.assertIn("  not shown  ..." + "y" * 24 + "eu end\n" + " " * 40 + "^^\n", stories["text"])
         self.assertIn('/1: "us" is shown, and not "eu"', stories["list"])
         self.assertIn("It expired, because an EXPIRE", stories["expired"])
+        self.assertNotIn("losing sibling", stories["expired"])
         self.assertIn("yyeu end", self.run_tool().stdout)
 
     def test_deletes_and_flushes_take_the_journal_along_on_request(self) -> None:

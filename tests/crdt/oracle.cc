@@ -166,7 +166,7 @@ OracleRead Oracle::read(const Facts& facts, const std::string& key) const {
     unite(out.shown, shown(all).first);
     for (const Dot& winner : shown({.bases = all.bases}).first)
       for (const Dot& d : all.bases)
-        if (ops.at(d).value == ops.at(winner).value && !is_number(ops.at(d).value)) out.shown.insert(d);
+        if (ops.at(d).value == ops.at(winner).value) out.shown.insert(d);
   }
   return out;
 }

@@ -168,7 +168,8 @@ RedisClient::RedisClient(World& world) : port_(std::make_shared<Port>(world)) {
   port_->node.placement = world.topology().placement;
   port_->node.cluster_has = [&world, &machine = port_->machine](resp::Ability ability) {
     using resp::Ability;
-    const bool is_wide = ability == Ability::wide_updates || ability == Ability::forwarded_transactions;
+    const bool is_wide = ability == Ability::wide_updates || ability == Ability::forwarded_transactions ||
+                         ability == Ability::copied_item_sums;
     if (ability != Ability::two_phase_commit && !is_wide) return ability != Ability::bundled_pops;
     return world.running(machine) &&
            world.engine(machine).allows(is_wide ? region::Feature::wide_updates

@@ -14,7 +14,7 @@ Status check_fields(const std::vector<BytesView>& names, RowTag tag) {
 
 bool is_shown(const Register& shown, const Live& l) {
   return shown.shows(l) || (!l.is_total() && shown.winner != nullptr && l.value == shown.winner->value &&
-                            !Decimal::parse(l.value));
+                            !l.is_copied_sum && !shown.winner->is_copied_sum);
 }
 
 JournalRecord field_record(RowTag tag, const Live& l, const std::vector<Live>& live, const Bytes& field) {

@@ -27,7 +27,7 @@ void share_dot_with_timer(const DraftWrites& writes, Part& part);
 Part remove_siblings(const KeyState& key, const RowName& name, const Row& row);
 
 // Whether the value `l` of a field or member is no conflict, because reads return it or the same bytes. Equal
-// numbers conflict, because they may be copies of a counter that stand for different increments.
+// copies of a number conflict, because they may stand for different increments.
 bool is_shown(const Register& shown, const Live& l);
 
 }  // namespace atolldb::crdt::maps

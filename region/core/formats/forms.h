@@ -96,6 +96,7 @@ enum class Feature : uint8_t {
   transaction_stamps = 17,  // A transaction has one timestamp, and orders its moves (rules 117 and 118).
   cluster_backups = 17,     // The cluster runs and watches its backups (rule 120).
   wide_updates = 17,        // The groups of a partition take part in a commit together (rule 108).
+  copied_item_sums = 17,    // A copied number in a field or score has the mark of `copied_sums`.
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

@@ -92,6 +92,18 @@ void fence_if_replaced(const crdt::Replica& data, const Request& request, crdt::
                                                     request.condition != Condition::absent;
   if (replaces && !is_spared_set(data, request.key)) crdt::fence_replacement(data, mutation.update());
 }
+
+// Makes the written numbers conflict even with equal concurrent numbers, which may stand for other
+// increments.
+void mark_items_as_sums(const crdt::Origin& origin, const Dot& dot, crdt::Mutation& write) {
+  if (!write.delta || !origin.marks_item_sums) return;
+  for (crdt::Part& part : write.update().parts) {
+    if (part.name.tag != crdt::RowTag::field && part.name.tag != crdt::RowTag::scored) continue;
+    for (crdt::Live& l : part.live)
+      l.is_copied_sum |= l.dot == dot && !l.standing && !l.is_field_timer && Decimal::parse(l.value);
+  }
+}
+
 }  // namespace
 
 bool is_spared_set(const crdt::Replica& data, KeyView name) {
@@ -103,6 +115,7 @@ bool is_spared_set(const crdt::Replica& data, KeyView name) {
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
                                     crdt::Hlc stamp) {
   Result<crdt::Mutation> mutation = call_write_handler(data, request, dot, stamp);
+  if (arg::OfCopiedSum::of(request) && mutation) mark_items_as_sums(data.origin(), dot, *mutation);
   if (!mutation && mutation.error().code == Errc::too_large) {
     Error error = mutation.error();
     name_key_in(error.message, request.key.bytes());

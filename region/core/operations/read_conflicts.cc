@@ -77,6 +77,7 @@ ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict,
   out.shown = shortened(std::move(conflict.shown), shown_bytes_max);
   out.shown_dot = conflict.shown_dot;
   out.shown_ms = place.lead.to_real(conflict.shown_hlc.wall_ms());
+  out.has_expired = conflict.has_expired;
   out.until_ms = conflict.until_ms == crdt::kNever ? 0 : place.lead.to_real(conflict.until_ms);
   out.context = place.context;
   if (conflict.row >= crdt::RowTag::scored) {

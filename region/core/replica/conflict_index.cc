@@ -24,8 +24,8 @@ constexpr size_t kCountOfReadsBytes = 2 * sizeof(uint64_t);
 constexpr size_t kNamesMax = 100;  // A conflict with more values is treated as never read by a client.
 
 // Version 1 has no version byte, and keeps the entries of deleted hashes. Version 2 has no mask of caches,
-// and has entries for equal strings. Version 3 has entries for equal fields and items.
-constexpr char kVersion = 4, kVersionWithEqualItems = 3, kVersionWithEqualStrings = 2;
+// and has entries for equal strings. Versions 3 and 4 have entries for equal fields, scores and items.
+constexpr char kVersion = 5, kVersionWithEqualItems = 3, kVersionWithEqualStrings = 2;
 
 // Returns whether the update may remove items that it does not name.
 bool clears_items(const crdt::SectionView& section) {
@@ -265,7 +265,7 @@ void ConflictIndex::restore(uint32_t start) {
   if (store_.get_meta(begin(), value) != storage::Found::yes) value.clear();
   constexpr size_t kMaskAt = sizeof(uint64_t);
   const bool has_mask = value.size() == kMaskAt + sizeof caches_ + 1;
-  const bool has_surplus = has_mask ? value.back() == kVersionWithEqualItems
+  const bool has_surplus = has_mask ? value.back() >= kVersionWithEqualItems && value.back() < kVersion
                                     : value.size() == kMaskAt + 1 && value.back() == kVersionWithEqualStrings;
   if (has_surplus || (has_mask && value.back() == kVersion)) {
     noted_ = static_cast<uint32_t>(read_big_endian(BytesView(value).substr(0, kMaskAt)));

@@ -21,6 +21,7 @@ inline crdt::Origin origin_of(const NodeState& node) {
                               : uint16_t{0},
       .cache_databases = node.topology.cache_databases(),
       .marks_sums = node.has_other_regions() && node.compatibility.allows(Feature::copied_sums),
+      .marks_item_sums = node.has_other_regions() && node.compatibility.allows(Feature::copied_item_sums),
       .has_patches = node.has_other_regions() && node.compatibility.allows(Feature::string_patches),
       .has_key_fences = node.compatibility.allows(Feature::key_fences),
       .volatile_databases = node.topology.volatile_databases()};

@@ -45,10 +45,10 @@ Task<bool> Combination::compute() {
   co_return true;
 }
 
-Task<> Combination::store(Op replace) {
+Task<> Combination::store(const Node& node, Op replace) {
   const BytesView key = c_.words[1];
   const bool is_source = std::ranges::contains(query_.sources, key, &Source::key);
-  return store_result(c_, replace, key, is_source, result_.size(), [this, replace] {
+  return store_result(c_, node, replace, key, is_source, result_.size(), [this, replace] {
     auto one = result_.extract(result_.begin());
     return StoredMember{std::move(one.key()), replace == Op::zreplace ? score_text(one.mapped()) : Bytes()};
   });

@@ -40,7 +40,7 @@ class Combination {
   // Returns false after it has replied with an error.
   Task<bool> compute();
   // Moves the result into the command's first key. `replace` is Op::sreplace or Op::zreplace.
-  Task<> store(Op replace);
+  Task<> store(const Node& node, Op replace);
 
   const Scores& result() const { return result_; }
   int64_t count() const { return query_.only_counts ? counted_ : std::ssize(result_); }

@@ -133,8 +133,9 @@ void reply_after_copy(Conversation& c, const Copying& how, bool is_copied) {
 
 // The source is deleted last, so it stays if any earlier request fails.
 // NOLINTNEXTLINE(performance-unnecessary-value-param): a coroutine outlives the arguments of its call.
-Task<> copy_key(Conversation& c, const Copying how, const bool stored_times) {
+Task<> copy_key(Conversation& c, const Node& node, const Copying how) {
   if (how.fault) co_return c.reply.error(*how.fault);
+  const bool stored_times = node.cluster_has(Ability::format_15);
   c.names_databases = true;
   const KeyView source(c.words[1], c.database), destination(c.words[how.name_at], how.database);
   std::vector<Request> requests{with_times(stored_times, request_on(Op::type, source)),
@@ -199,6 +200,7 @@ Task<> copy_key(Conversation& c, const Copying how, const bool stored_times) {
           co_return;
       if (page.values.empty()) continue;
       Request add = write_of_copy(how, request_to_copy(type->add, destination, std::move(page.values)));
+      mark_as_copy(add, node);
       if (const Response added = co_await c.ask(with_times(stored_times, std::move(add))); c.failed(added))
         co_return;
     }
@@ -212,21 +214,18 @@ Task<> copy_key(Conversation& c, const Copying how, const bool stored_times) {
   reply_after_copy(c, how, true);
 }
 
-Task<> copy_with_options(Conversation& c, const Node& node) {
-  return copy_key(c, options_of_copy(c), node.cluster_has(Ability::format_15));
-}
+Task<> copy_with_options(Conversation& c, const Node& node) { return copy_key(c, node, options_of_copy(c)); }
 
 Task<> move_to_database(Conversation& c, const Node& node) {
   Copying how{.name_at = 1, .renames = true};
   if (const char* fault = read_database(c.words[2], how)) how.fault = fault;
   if (!how.fault) how.fault = fault_of_destination(c, how);
-  return copy_key(c, how, node.cluster_has(Ability::format_15));
+  return copy_key(c, node, how);
 }
 
 template <bool kReplaces>
 Task<> rename_key(Conversation& c, const Node& node) {
-  return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces},
-                  node.cluster_has(Ability::format_15));
+  return copy_key(c, node, {.database = c.database, .renames = true, .replaces = kReplaces});
 }
 
 constexpr uint64_t kIsolatedWrite = kWrite | kIsolated;

@@ -171,7 +171,7 @@ std::vector<Request> look_up_centre(const Search& search) {
   return {std::move(score), request_of(Op::type, search.key)};
 }
 
-Task<> run_search(Conversation& c, Result<Search> parsed) {
+Task<> run_search(Conversation& c, const Node& node, Result<Search> parsed) {
   if (!parsed) co_return c.reply.error(parsed.error().message);
   Search& search = *parsed;
   const std::vector<Response> centre = co_await c.ask_all(look_up_centre(search));
@@ -203,13 +203,13 @@ Task<> run_search(Conversation& c, Result<Search> parsed) {
     if (skipped == 0) ++range;
   }
   if (!search.destination) co_return hits.write(c.reply);
-  co_await store_result(c, Op::zreplace, *search.destination, *search.destination == search.key, hits.size(),
-                        [&hits] { return hits.take_next(); });
+  co_await store_result(c, node, Op::zreplace, *search.destination, *search.destination == search.key,
+                        hits.size(), [&hits] { return hits.take_next(); });
 }
 
 template <SearchForm kForm, bool kMayStore>
-Task<> search_as(Conversation& c, const Node&) {
-  return run_search(c, parse_search(c.words, kForm, kMayStore));
+Task<> search_as(Conversation& c, const Node& node) {
+  return run_search(c, node, parse_search(c.words, kForm, kMayStore));
 }
 
 constexpr uint64_t kSearches = kReadOnly | kIsolated;

@@ -39,27 +39,27 @@ Combination::Query query_of_sets(const Conversation& c, SetOperation how, size_t
 }
 
 // With `store`, the command's first key is the destination.
-Task<> combine(Conversation& c, Combination::Query query, bool store) {
+Task<> combine(Conversation& c, const Node& node, Combination::Query query, bool store) {
   const bool only_counts = query.only_counts;
   c.stores_result = store;
   Combination combination(c, std::move(query));
   if (!co_await combination.compute()) co_return;
   if (only_counts) co_return c.reply.integer(combination.count());
-  if (store) co_return co_await combination.store(Op::sreplace);
+  if (store) co_return co_await combination.store(node, Op::sreplace);
   c.reply.set(combination.result().size());
   for (const auto& [member, score] : combination.result()) c.reply.bulk(BytesView(member));
 }
 
 template <SetOperation how>
-Task<> show(Conversation& c, const Node&) {
-  return combine(c, query_of_sets(c, how, 1, c.words.size()), false);
+Task<> show(Conversation& c, const Node& node) {
+  return combine(c, node, query_of_sets(c, how, 1, c.words.size()), false);
 }
 template <SetOperation how>
-Task<> store(Conversation& c, const Node&) {
-  return combine(c, query_of_sets(c, how, 2, c.words.size()), true);
+Task<> store(Conversation& c, const Node& node) {
+  return combine(c, node, query_of_sets(c, how, 2, c.words.size()), true);
 }
 
-Task<> sintercard(Conversation& c, const Node&) {
+Task<> sintercard(Conversation& c, const Node& node) {
   const auto keys = parse_number(c.words[1]);
   if (!keys || *keys <= 0) co_return c.reply.error("ERR numkeys should be greater than 0");
   const auto count = static_cast<uint64_t>(*keys);
@@ -73,7 +73,7 @@ Task<> sintercard(Conversation& c, const Node&) {
     if (!given || *given < 0) co_return c.reply.error("ERR LIMIT can't be negative");
     query.limit = *given;
   }
-  co_await combine(c, std::move(query), false);
+  co_await combine(c, node, std::move(query), false);
 }
 
 void spop(Call& call) {

@@ -84,7 +84,7 @@ std::vector<Bytes> ranked_pairs(const Scores& scores) {
   return pairs;
 }
 
-Task<> combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
+Task<> combine_sorted_sets(Conversation& c, const Node& node, SetOperation how, Destination to) {
   ScoredQuery query;
   if (const std::string error = parse_combination(c.words, how, to, query); !error.empty()) {
     c.reply.error(error);
@@ -95,20 +95,20 @@ Task<> combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
   Combination combination(c, std::move(query));
   if (!co_await combination.compute()) co_return;
   if (to == Destination::count) co_return c.reply.integer(combination.count());
-  if (to == Destination::key) co_return co_await combination.store(Op::zreplace);
+  if (to == Destination::key) co_return co_await combination.store(node, Op::zreplace);
   write_members(c.reply, ranked_pairs(combination.result()), with_scores);
 }
 
 template <SetOperation how, Destination to>
-Task<> zcombine(Conversation& c, const Node&) {
-  return combine_sorted_sets(c, how, to);
+Task<> zcombine(Conversation& c, const Node& node) {
+  return combine_sorted_sets(c, node, how, to);
 }
 
 Request count_of_range(const Request& range) {
   return {.op = Op::zcount, .key = range.key, .args = {range.args.begin(), range.args.begin() + 3}};
 }
 
-Task<> zrangestore(Conversation& c, const Node&) {
+Task<> zrangestore(Conversation& c, const Node& node) {
   const RangeForm form{.takes_with_scores = false};
   std::optional<RangeQuery> query = parse_range_query(c.words.from(2), form, c.reply);
   if (!query) co_return;
@@ -130,7 +130,7 @@ Task<> zrangestore(Conversation& c, const Node&) {
     // An early restart saves reading the rest twice.
     if (range.size() > region::kElementsMax) c.want_isolation();
   } while (!query->request.value.empty());
-  co_await store_result(c, Op::zreplace, c.words[1], c.words[1] == c.words[2], range.size(), [&range] {
+  co_await store_result(c, node, Op::zreplace, c.words[1], c.words[1] == c.words[2], range.size(), [&range] {
     StoredMember first = std::move(range.front());
     range.pop_front();
     return first;

@@ -37,9 +37,15 @@ size_t items_within(int64_t items, int64_t offset, int64_t count) {
   return static_cast<size_t>(count < 0 ? items : std::min(items, count));
 }
 
+void mark_as_copy(Request& write, const Node& node) {
+  using region::arg::OfCopiedSum;
+  if (write.op != Op::set && OfCopiedSum::belongs_to(write.op))
+    OfCopiedSum::set(write, node.cluster_has(Ability::copied_item_sums));
+}
+
 // A single request can spare the expired members of a source (Batch::perform()), and is cheap for a set.
-Task<> store_result(Conversation& c, Op replace, BytesView key, bool is_source, size_t members,
-                    std::function<StoredMember()> take_next) {
+Task<> store_result(Conversation& c, const Node& node, Op replace, BytesView key, bool is_source,
+                    size_t members, std::function<StoredMember()> take_next) {
   if (refuse_items(c, key, members)) co_return;
   const bool has_scores = replace == Op::zreplace;
   const bool prefers_one = is_source || (!has_scores && !c.has_draft());
@@ -62,6 +68,7 @@ Task<> store_result(Conversation& c, Op replace, BytesView key, bool is_source, 
       bytes += write.args.emplace_back(std::move(member.name)).size();
       if (has_scores) write.args.push_back(std::move(member.score));
     }
+    mark_as_copy(write, node);
     if (c.failed(co_await c.ask(std::move(write)))) co_return;
     write = request_of(has_scores ? Op::zadd : Op::sadd, key);
   } while (taken < members);

@@ -33,9 +33,13 @@ struct StoredMember {
   Bytes name, score = {};  // The member of a plain set has no score.
 };
 
+// Says that the numbers in a write of fields or scores may be copies of counters. Other writes stay as they
+// are.
+void mark_as_copy(Request& write, const Node& node);
+
 // Replaces the key's content with `members` results of `take_next`, and writes the command's reply. `replace`
 // is Op::sreplace or Op::zreplace. The limit on reads bounds the size of the members.
-Task<> store_result(Conversation& c, Op replace, BytesView key, bool is_source, size_t members,
-                    std::function<StoredMember()> take_next);
+Task<> store_result(Conversation& c, const Node& node, Op replace, BytesView key, bool is_source,
+                    size_t members, std::function<StoredMember()> take_next);
 
 }  // namespace atolldb::resp

@@ -17,11 +17,13 @@ enum class Ability : uint8_t {
   two_phase_commit,  // Coordinators can prepare updates, so a transaction on several groups is atomic.
   wide_updates,      // All nodes know arg::IsWide and SettleAction::renew.
   forwarded_transactions,  // All nodes know Op::forwarded_transaction.
+  copied_item_sums,        // All nodes know arg::OfCopiedSum on fields and scores.
 };
 
 // A port without an engine assumes the abilities that need only plain requests.
 constexpr bool is_assumed(Ability ability) {
-  return ability == Ability::open_drafts || ability == Ability::copies || ability == Ability::format_15;
+  return ability == Ability::open_drafts || ability == Ability::copies || ability == Ability::format_15 ||
+         ability == Ability::copied_item_sums;
 }
 
 }  // namespace atolldb::resp

@@ -59,7 +59,7 @@ const char* why_shown(const ConflictEntry& entry) {
   return "A key shows the first of its types in the order string, set, map, zset, list";
 }
 
-// A listed conflict does not tell whether its values are copies of a counter.
+// A listed conflict does not tell whether its values are copies of a counter, unless they are equal.
 const char* note_on_copied_counters(const ConflictEntry& entry) {
   if (entry.what != Hidden::value || entry.item_of >= crdt::Type::list || !Decimal::parse(entry.value))
     return "";
@@ -90,7 +90,7 @@ const char* story_of_lost_bytes(BytesView value) {
 }
 
 std::string story_of_lost(const Revision& cluster, const ConflictEntry& entry) {
-  if (entry.item_of == crdt::Type::extents) return story_of_lost_bytes(entry.value);
+  if (entry.item_of == crdt::Type::extents && !entry.has_expired) return story_of_lost_bytes(entry.value);
   std::set<std::string> by;
   for (const Dot& dot : entry.by) by.insert(cluster.region_name_of(dot.actor.node));
   const std::string loser = cluster.region_name_of(entry.dot.actor.node), winners = names_text(by);
@@ -101,20 +101,18 @@ std::string story_of_lost(const Revision& cluster, const ConflictEntry& entry) {
       entry.what == Hidden::added
           ? "It is all that its node had counted there: a SET may have been shown a part of it before.\n"
           : "";
-  // The record of an expired value looks like that of an overwritten value with a TTL.
-  constexpr uint64_t kExpiredKeptMs = (7 * 24 + 1) * 3'600'000ULL;  // This allows for clocks that differ.
-  if (entry.until_ms != 0 && entry.until_ms < wall_now_ms() + kExpiredKeptMs)
-    return std::string(sum) + "It was removed in " + winners + " in one of two ways:\n" +
-           "- It expired, because an EXPIRE or HEXPIRE that had not seen it also applied to it.\n"
-           "- If you had given it a TTL of its own, it may have been a losing sibling when its key was "
-           "overwritten\n"
-           "  or deleted.\n" +
+  if (entry.has_expired)
+    return std::string(sum) +
+           "It expired, because an EXPIRE or HEXPIRE that had not seen it also applied to it.\n" +
            "The conflict journal keeps it until " + time_of(entry.until_ms) +
            ". If a restore creates the key, the key expires then.\n" + now;
   return std::string(sum) + "It was a losing sibling when " + winners +
          " overwrote or deleted the key without having seen it.\n" + now + "\n  " + loser +
          std::string(width - loser.size(), ' ') + "  --o--x    this conflict\n  " + winners +
-         std::string(width - winners.size(), ' ') + "  -----o--> without having seen it\n";
+         std::string(width - winners.size(), ' ') + "  -----o--> without having seen it\n" +
+         (entry.until_ms == 0
+              ? ""
+              : "\nIf a version before 0.8 has recorded this loss, an EXPIRE may have caused it instead.\n");
 }
 
 }  // namespace
