@@ -306,6 +306,20 @@ void drafts_overlap_listing(uint64_t seed) {
   expect(OneGroup::is_done(listing), "a listing starves beside drafts whose keys expire");
 }
 
+// Another node asks for several locks on one key, and never uses or renews any of them.
+void locks_are_abandoned(uint64_t seed) {
+  OneGroup s(seed);
+  for (int round = 0; round < 4; ++round) {
+    region::Request lock = OneGroup::program(region::Op::transaction, {"a"}, "SET a abandoned\r\n");
+    lock.args[1] = "lock" + std::to_string(round);
+    set_flag(lock, region::TransactionFlag::stays_open);
+    s.start(s.y, std::move(lock));
+  }
+  s.world.run_for(Duration::seconds(2));
+  const auto write = s.start(s.x, OneGroup::request(region::Op::set, "a", "next"), Duration::seconds(2));
+  expect(OneGroup::is_done(write), "each abandoned request for a lock blocks its key for a whole lease");
+}
+
 // One of the script's keys expires every 50 ms, for longer than finish() waits.
 void keys_keep_expiring(uint64_t seed) {
   OneGroup s(seed);
@@ -439,6 +453,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: woken client", read_follows_push},
       {"schedule: woken client, scripts", scripts_meet_woken_client},
       {"schedule: vain pop", woken_client_finds_nothing},
+      {"schedule: abandoned locks", locks_are_abandoned},
       {"schedule: large hold", hold_grows_to_group},
       {"schedule: many expiries", keys_keep_expiring},
       {"schedule: hold", hold_covers_keys}};

@@ -58,6 +58,7 @@ class KeyClaim {
 
   uint64_t ticket = 0;
   Bytes holder;
+  NodeNumber sender{};  // This node has forwarded the holder's request, or it is 0.
   Dot dot;
   bool blocks_reads = false;
   // The claim's draft has seen a key alive that may expire at this time. That expiry waits until the draft's

@@ -430,22 +430,26 @@ bool KeyLocks::concerns_arrival(KeyView key) const {
   return is_in_use(key) || (!arrivals_.empty() && arrivals_.contains(Key(key)));
 }
 
-void KeyLocks::expire(Instant due, std::vector<Key>& released) {
+std::set<NodeNumber> KeyLocks::expire(Instant due, std::vector<Key>& released) {
+  std::set<NodeNumber> senders;
   // A transaction can have thousands of holds, which are too many to visit in every tick.
   if (due >= holds_last_until_) {
     holds_last_until_ = Instant{INT64_MAX};
     std::erase_if(holds_, [&](const auto& hold) {
       const bool has_expired = due >= hold.second.until;
-      if (has_expired)
-        released.push_back(hold.first);
-      else
+      if (!has_expired) {
         holds_last_until_ = std::min(holds_last_until_, hold.second.until);
-      return has_expired;
+        return false;
+      }
+      released.push_back(hold.first);
+      senders.insert(hold.second.claim->sender);
+      return true;
     });
   }
   members.expire(due, released);
   std::erase_if(arrivals_, [&](const auto& arrival) { return due >= arrival.second; });
   std::erase_if(pending_, [this](const auto& claim) { return !partition_.conditional.waits(claim->dot); });
+  return senders;
 }
 
 }  // namespace atolldb::region

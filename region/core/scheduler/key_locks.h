@@ -17,6 +17,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "region/core/replica/partition.h"
@@ -165,8 +166,8 @@ class KeyLocks {
   bool erases_locked_keys(const crdt::Delta& update) const;
   // Returns false if defers_arrival() would let an update of this key pass, and would change nothing.
   bool concerns_arrival(KeyView key) const;
-  // Ends the locks that expire by `due`, and appends their keys to `released`.
-  void expire(Instant due, std::vector<Key>& released);
+  // Ends the locks that expire by `due`, appends their keys to `released`, and returns their senders.
+  std::set<NodeNumber> expire(Instant due, std::vector<Key>& released);
 
   KeyClaims claims;
   MemberHolds members;

@@ -391,7 +391,8 @@ bool KeyWaits::blocks_reads(const Key& key) const {
 }
 
 void KeyWaits::begin_hold(Waiter& transaction, std::shared_ptr<KeyBatch> open) {
-  const KeyClaim& claim = claim_of(transaction);
+  KeyClaim& claim = claim_of(transaction);
+  claim.sender = transaction.to.via;
   locks_.begin_hold(transaction.request, transaction.claim, std::move(open));
   for (const Key& key : claim.keys())
     if (const auto at = waiting_.find(key); at != waiting_.end()) {

@@ -218,6 +218,7 @@ class KeyWaits {
   void line_up_for_room(const Waiter& first);
   void grant_room(const Execute& execute, size_t& items);
   void refuse_tries_behind_holds();
+  void refuse_locks_of(NodeNumber sender);
   void note_starving_listings();
   void return_queues(bool (*is_selected)(const Waiter& first));
   bool must_wait(Waiter& first, bool joins = false);

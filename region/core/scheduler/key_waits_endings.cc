@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "crdt/base/errc_name.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/scheduler/key_waits.h"
@@ -61,6 +62,24 @@ void KeyWaits::refuse_tries_behind_holds() {
   });
 }
 
+// A node that has let one lock expire may have given up its other requests for locks, too. Each of them would
+// block its keys for a whole lease. A transaction that is still alive begins again.
+void KeyWaits::refuse_locks_of(NodeNumber sender) {
+  if (sender == NodeNumber{} || canary("abandoned_locks_take_turns")) return;
+  for (auto at = waiting_.begin(); at != waiting_.end();) {
+    const auto refused = std::erase_if(at->second, [&](const Waiter& waiter) {
+      if (waiter.to.via != sender || waiter.to.unsure || waiter.batch || !stays_open(waiter.request) ||
+          has_flag(waiter.request, TransactionFlag::continues))
+        return false;
+      forget(waiter);
+      refuse(waiter, {Errc::busy, "another lock of this transaction's node has expired; nothing was done"});
+      return true;
+    });
+    if (refused > 0) released_.push_back(at->first);
+    at = at->second.empty() ? waiting_.erase(at) : std::next(at);
+  }
+}
+
 void KeyWaits::interrupt_long_scripts() {
   return_queues([](const Waiter& first) { return first.is_long_running; });
 }
@@ -108,7 +127,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
       if (const Request& first = queue.front().request;
           continues_commit(first) && due < queue.front().deadline)
         locks_.renew_hold(key, name_of_transaction(first));
-  locks_.expire(due, released_);
+  for (const NodeNumber sender : locks_.expire(due, released_))
+    if (code == Errc::timeout) refuse_locks_of(sender);
   const Instant usual_deadline = node_.now.monotonic + Duration::millis(kDeadlineDefaultMs);
   const Duration merge_pause = work_.large_updates.pause(node_.now.monotonic);
   const bool commits_slowly = merge_pause + node_.peers.distance() > Duration{};
