@@ -91,8 +91,11 @@ region::Response read_moved_data(const region::Node& node, const region::Request
   const region::KeptRepair* repair = find_due_repair(state, request.value);
   if (repair == nullptr) return {};
   if (request.args.empty()) return describe_repair(node, *repair);
-  auto page = state.held.rows.kept().read(*repair, request.args.front(), state.topology.placement,
-                                          state.data_time_ms());
+  const auto superseded = region::decode_versioned<region::SupersededCopies>(
+      region::KeptRepair::kVersion, request.args.back(), "the superseded copies");
+  if (!superseded) return region::rejected(superseded.error());
+  auto page = state.held.rows.kept().read(*repair, request.args.front(), *superseded,
+                                          state.topology.placement, state.data_time_ms());
   if (!page) return region::rejected(page.error());
   region::Response response{.value = std::move(page->next)};
   for (crdt::Piece& piece : page->pieces) {

@@ -80,7 +80,7 @@ using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 using SparesExpired = Flag<0x100, Op::set, Op::store_extents, Op::del, Op::hset>;
 // The value is a copy of a counter's sum, or the numbers among the items may be such copies. Nodes before
 // version 0.7 ignore this flag on `set`. The other operations need Feature::copied_item_sums.
-using OfCopiedSum = Flag<0x800, Op::set, Op::hset, Op::zadd, Op::zreplace, Op::add_piece>;
+using OfCopiedSum = Flag<0x800, Op::set, Op::hset, Op::zadd, Op::zadd_if, Op::zreplace, Op::add_piece>;
 using WithExpired = Flag<1, Op::keys>;  // The page also lists the expired keys that are still stored.
 // The page may count its keys in `hidden` instead of listing them, and then sets `found`.
 using MayCount = Flag<2, Op::keys>;
@@ -151,6 +151,8 @@ using IsDryRun = Flag<1 << 25, Op::transaction, Op::transaction_read>;
 // may use several groups of its key's database and partition.
 using HasCommitStep = Flag<1 << 17, Op::transaction, Op::transaction_read>;
 using TriesLock = Flag<1 << 19, Op::transaction, Op::transaction_read>;
+// The lock covers its whole group or scope, so the draft's time stands still. Older nodes ignore this flag.
+using LocksWholeScope = Flag<1 << 29, Op::transaction, Op::transaction_read>;
 using IsWide = Flag<1 << 28, Op::transaction, Op::transaction_read>;
 // The request may use all keys of its key's group, and has two further arguments (request_transaction.h).
 using UsesGroup = ProgramFlag<2048>;

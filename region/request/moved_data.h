@@ -5,9 +5,11 @@
 #include <algorithm>
 #include <cstdint>
 #include <span>
+#include <vector>
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
+#include "crdt/causality/dot_set.h"
 
 namespace atolldb::region {
 
@@ -22,11 +24,16 @@ struct KeptRepair {
   uint64_t latest_move_ms = 0;  // No move that a sync has brought is later than this.
   bool has_rows = false;
   Bytes paths = {};  // This has a SyncPath for each partition, and may end early.
+  // These are the version vectors that the same partitions had before the repair's first sync.
+  std::vector<crdt::DotSet> clocks_before = {};
 
   SyncPath path_of(PartitionId partition) const {
     return raw(partition) < paths.size() ? static_cast<SyncPath>(paths[raw(partition)]) : SyncPath::none;
   }
-  void fields(auto& io) { io(origin, number, latest_move_ms, has_rows, paths); }
+  void fields(auto& io) {
+    io(origin, number, latest_move_ms, has_rows, paths);
+    io.behind(!clocks_before.empty(), clocks_before);
+  }
 };
 
 // Returns whether the surviving regions have the additions of all moves that the syncs have brought.
@@ -37,14 +44,23 @@ inline bool have_all_additions_arrived(std::span<const KeptRepair> of_nodes, uin
       of_nodes, [safe_ms](const KeptRepair& one) { return one.latest_move_ms + kClockMarginMs < safe_ms; });
 }
 
-// A sync that a surviving node has passed on can also bring the deletes of the survivors' own clients. Its
-// copies therefore count only if no node is left that has got the partition from the origin.
-inline bool is_superseded(const KeptRepair& repair, PartitionId partition,
-                          std::span<const KeptRepair> of_nodes) {
-  const auto is_direct = [partition](const KeptRepair& one) {
-    return one.path_of(partition) == SyncPath::direct;
-  };
-  return repair.path_of(partition) == SyncPath::passed_on && std::ranges::any_of(of_nodes, is_direct);
+// Names, for each partition, the values of which one node's copies are not needed.
+struct SupersededCopies {
+  std::vector<crdt::DotSet> dots;
+  void fields(auto& io) { io(dots); }
+};
+
+// A sync that a surviving node has passed on can also bring the deletes of the survivors' own clients. A node
+// that had seen a value before its sync from the origin knows better: it has a copy itself, unless a survivor
+// has deleted the value.
+inline SupersededCopies superseded_copies(const KeptRepair& repair, std::span<const KeptRepair> of_nodes) {
+  SupersededCopies out{std::vector<crdt::DotSet>(repair.paths.size())};
+  for (const KeptRepair& other : of_nodes)
+    for (uint16_t index = 0; index < std::min(other.clocks_before.size(), out.dots.size()); ++index)
+      if (const PartitionId partition{index};
+          repair.path_of(partition) == SyncPath::passed_on && other.path_of(partition) == SyncPath::direct)
+        out.dots[index].join(other.clocks_before[index]);
+  return out;
 }
 
 }  // namespace atolldb::region

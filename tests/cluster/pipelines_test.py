@@ -59,6 +59,24 @@ class PipelinesTest(SharedClusterTest):
         self.assertIn(None, values)
         self.assertTrue(values_of(self.client("eu-2"), keys) == values, "exactly the renewed keys remain")
 
+    def test_undeclared_keys_of_scripts_expire_during_a_pipeline_with_a_move(self):
+        client = self.client("eu-1")
+        keys = [f"{{lease{number % 20}}}:{number}" for number in range(3000)]
+        # Keys keep expiring for longer than all attempts of the commit take.
+        first_ms = client.time()[0] * 1000 + 1000
+        ends_ms = [first_ms + number * 7919 % 15_000 for number in range(len(keys))]
+        run_pipeline(client, [("RPUSH", "pending", "job"), *(("SET", key, 1, "PXAT", end)
+                                                             for key, end in zip(keys, ends_ms, strict=True))], False)
+        wait_until("the first key has expired", lambda: not client.exists(keys[0]))
+        script = "redis.call('INCR', KEYS[1]) for i = 1, 2000 do end return redis.call('EXISTS', ARGV[1])"
+        looks = [("EVAL", script, 1, key.split(":")[0] + ":runs", key) for key in keys]
+        replies = run_pipeline(client, [*looks[:1500], ("LMOVE", "pending", "active", "LEFT", "RIGHT"), *looks[1500:]])
+        self.assertEqual(replies.pop(1500), "job")
+        for group in range(20):
+            seen = [found for _, found in sorted(zip(ends_ms[group::20], replies[group::20], strict=True))]
+            self.assertEqual(seen, sorted(seen), "a key is alive although a later TTL of its group has ended")
+            self.assertEqual(client.get(f"{{lease{group}}}:runs"), "150")
+
     def test_key_expires_during_the_script_that_deletes_it_and_only_del_is_published(self):
         client = self.client("eu-1")
         client.config_set("notify-keyspace-events", "Kgxs")

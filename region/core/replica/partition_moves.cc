@@ -110,7 +110,8 @@ void Partition::watch_sync() {
     const bool is_direct = key.kind != MovedKey::Kind::passed_on || canary("passed_on_sync_is_direct");
     unordered_.insert(key.dot.actor, 1, key.dot.counter);
     held_.rows.kept().watch(id, key.hash, origin);
-    held_.rows.kept().note_sync(origin, id, is_direct ? SyncPath::direct : SyncPath::passed_on);
+    held_.rows.kept().note_sync(origin, id, is_direct ? SyncPath::direct : SyncPath::passed_on,
+                                canary("lagging_region_supersedes_copies") ? staging.clock() : data_.clock());
   }
 }
 

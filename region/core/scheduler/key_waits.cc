@@ -290,6 +290,7 @@ KeyClaim& KeyWaits::claim_of(Waiter& waiter) {
 void KeyWaits::claim_declared(Waiter& waiter) {
   const Request& request = waiter.request;
   if (!uses_group(request) || std::exchange(waiter.has_declared, true)) return;
+  if (arg::LocksWholeScope::of(request)) return claim_of(waiter).add_whole_group();
   const UpdateScope scope = scope_of(request);
   for (const auto& [key, token] : declared_keys_of(request))
     if (key != request.key && !(key.empty() && runs_script(request.op)) && key.size() <= kKeyBytesMax &&
@@ -392,7 +393,7 @@ bool KeyWaits::blocks_reads(const Key& key) const {
 
 void KeyWaits::begin_hold(Waiter& transaction, std::shared_ptr<KeyBatch> open) {
   KeyClaim& claim = claim_of(transaction);
-  claim.sender = transaction.to.via;
+  if (!canary("abandoned_locks_take_turns")) claim.sender = transaction.to.via;
   locks_.begin_hold(transaction.request, transaction.claim, std::move(open));
   for (const Key& key : claim.keys())
     if (const auto at = waiting_.find(key); at != waiting_.end()) {

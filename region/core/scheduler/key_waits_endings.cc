@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "crdt/base/canary.h"
 #include "crdt/base/errc_name.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/scheduler/key_waits.h"
@@ -65,7 +64,7 @@ void KeyWaits::refuse_tries_behind_holds() {
 // A node that has let one lock expire may have given up its other requests for locks, too. Each of them would
 // block its keys for a whole lease. A transaction that is still alive begins again.
 void KeyWaits::refuse_locks_of(NodeNumber sender) {
-  if (sender == NodeNumber{} || canary("abandoned_locks_take_turns")) return;
+  if (sender == NodeNumber{}) return;
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     const auto refused = std::erase_if(at->second, [&](const Waiter& waiter) {
       if (waiter.to.via != sender || waiter.to.unsure || waiter.batch || !stays_open(waiter.request) ||

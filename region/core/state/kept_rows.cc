@@ -224,6 +224,20 @@ Result<crdt::DumpedKey> dump_copy(storage::Store& store, BytesView place, BytesV
   return dumped;
 }
 
+bool is_copy_superseded(storage::Store& store, BytesView place, const SupersededCopies& superseded) {
+  const size_t partition =
+      raw(crdt::partition_of(place.substr(kKeptRepairsKey.size() + sizeof(KeptRepair::number))));
+  if (partition >= superseded.dots.size() || superseded.dots[partition].empty()) return false;
+  const auto is_seen = [&](const crdt::Live& value) {
+    return superseded.dots[partition].contains(value.dot);
+  };
+  bool are_all_seen = true;
+  const auto check = [&](BytesView key, BytesView row) {
+    return are_all_seen = std::ranges::all_of(crdt::decode_stored(crdt::name_in(key), row).live, is_seen);
+  };
+  return store.walk_meta(Bytes(place) + '\0', crdt::key_end(place), std::cref(check)) && are_all_seen;
+}
+
 size_t bytes_of_pieces(const std::vector<crdt::Piece>& pieces) {
   size_t bytes = 0;
   for (const crdt::Piece& piece : pieces) {
@@ -258,11 +272,13 @@ void KeptRows::note_repair(RegionId origin, uint64_t move_ms) {
   at->second.since_ms = 0;
 }
 
-void KeptRows::note_sync(RegionId origin, PartitionId partition, SyncPath path) {
+void KeptRows::note_sync(RegionId origin, PartitionId partition, SyncPath path, const crdt::DotSet& before) {
   note_repair(origin);
   KeptRepair& repair = repairs_.at(origin).stored;
   if (path <= repair.path_of(partition)) return;
   repair.paths.resize(std::max<size_t>(repair.paths.size(), raw(partition) + 1));
+  repair.clocks_before.resize(repair.paths.size());
+  if (repair.path_of(partition) == SyncPath::none) repair.clocks_before[raw(partition)] = before;
   repair.paths[raw(partition)] = static_cast<char>(path);
   has_news_ = true;
 }
@@ -340,7 +356,8 @@ void KeptRows::tidy(storage::Batch& batch) {
 }
 
 // A cursor is the place of a key's copy, and then the position of the dump within that key.
-Result<KeptRows::Page> KeptRows::read(const KeptRepair& repair, BytesView cursor, const Placement& placement,
+Result<KeptRows::Page> KeptRows::read(const KeptRepair& repair, BytesView cursor,
+                                      const SupersededCopies& superseded, const Placement& placement,
                                       uint64_t now_ms) const {
   const size_t place_bytes = cursor.size() - std::min(cursor.size(), crdt::kDumpPositionBytes);
   const Bytes begin = kept_begin_of(repair.number), end = kept_begin_of(repair.number + 1);
@@ -363,6 +380,11 @@ Result<KeptRows::Page> KeptRows::read(const KeptRepair& repair, BytesView cursor
       page.next = place + Bytes(crdt::kDumpPositionBytes, '\0');
       return page;
     }
+    from = crdt::key_end(place);
+    if (position.find_first_not_of('\0') == Bytes::npos && is_copy_superseded(store_, place, superseded)) {
+      position.clear();
+      continue;
+    }
     auto dumped = dump_copy(store_, place, name, std::exchange(position, {}), placement, now_ms);
     if (!dumped) return dumped.error();
     bytes += bytes_of_pieces(dumped->pieces);
@@ -371,7 +393,6 @@ Result<KeptRows::Page> KeptRows::read(const KeptRepair& repair, BytesView cursor
       page.next = place + dumped->next;
       return page;
     }
-    from = crdt::key_end(place);
   }
 }
 

@@ -37,7 +37,8 @@ class KeptRows {
   // Returns the unfinished repairs by their origins.
   const Repairs& repairs() const { return repairs_; }
   void note_repair(RegionId origin, uint64_t move_ms = 0);
-  void note_sync(RegionId origin, PartitionId partition, SyncPath path);
+  // `before` is the partition's version vector without the sync.
+  void note_sync(RegionId origin, PartitionId partition, SyncPath path, const crdt::DotSet& before);
   void date_repairs(uint64_t now_ms);
   // Lets tidy() erase the repair's copies.
   void end_repair(RegionId origin);
@@ -60,8 +61,9 @@ class KeptRows {
     Bytes next;                       // This cursor is empty on the last page.
   };
   // Returns a repair's copies as the pieces of a backup, without the values that have expired by `now_ms`.
-  Result<Page> read(const KeptRepair& repair, BytesView cursor, const Placement& placement,
-                    uint64_t now_ms) const;
+  // A key is left out if all its kept values are superseded.
+  Result<Page> read(const KeptRepair& repair, BytesView cursor, const SupersededCopies& superseded,
+                    const Placement& placement, uint64_t now_ms) const;
 
  private:
   void save_for(KeptRepair& repair, const crdt::ChangedRows& changes, storage::Batch& batch);

@@ -97,9 +97,9 @@ Task<> Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& lo
       plan_, node_, grant_, rights_, present_protocol(), woken_for_, session_.forwarded};
   c.asked_at_once = kCommitRequestsAtOnce;
   c.renewals = [&locked] { return locked->renewals(); };
-  bool keeps_groups_apart = false;
+  bool keeps_groups_apart = false, has_met_expiry = false;
   for (int attempt = 1;; ++attempt) {
-    locked.emplace(context, running_, c.random, keeps_groups_apart);
+    locked.emplace(context, running_, c.random, keeps_groups_apart).locks_whole_scopes = has_met_expiry;
     co_await locked->run(c, attempt == 1 && counts_commands);
     if (!locked->has_failed() && may_commit != nullptr && !may_commit(*locked))
       locked->failure = region::rejected(Errc::too_large, kNoRoomForReplies);
@@ -110,6 +110,7 @@ Task<> Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& lo
         co_await commit_in_turn(c, plan_, running_, *locked);
     }
     co_await locked->release(c);
+    has_met_expiry |= locked->failure && locked->failure->message == region::kExpiryInOpenDraft;
     if (may_commit == nullptr && locked->has_joined_too_much())
       keeps_groups_apart = true;
     else if (!may_pass_next_time(*locked) || kind_ == Kind::lone || session_.forwarded ||

@@ -318,6 +318,7 @@ Request LockedGroups::request_for(const Participant& participant, GroupCall&& ca
   request.op = participant.commands->writes || !has_two_phases_ ? Op::transaction : Op::transaction_read;
   set_flag(request, TransactionFlag::continues, participant.is_locked);
   request.passes_holds = participant.is_locked;
+  region::arg::LocksWholeScope::set(request, locks_whole_scopes && !participant.is_locked);
   region::arg::PartsBefore::set(request, participant.parts);
   region::arg::Resp3::set(request, protocol_ == Protocol::resp3);
   request.args.back() = id_;

@@ -85,6 +85,7 @@ class LockedGroups {
   std::optional<Response> failure;
   const Participant* failed_participant = nullptr;  // If this is set, `failure` applies to no other.
   bool has_failed_watch = false;
+  bool locks_whole_scopes = false;  // The owner sets this before run(). See arg::LocksWholeScope.
   std::vector<std::pair<uint32_t, Output>> combined_replies;  // each combining command's index and reply
 
  private:

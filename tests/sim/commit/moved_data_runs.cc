@@ -142,11 +142,10 @@ class MoveStage : public TwoPhaseStage {
     size_t pieces = 0;
     for (size_t i = 0; i < holders.size(); ++i) {
       region::Request first_page = about_origin;
-      first_page.args.emplace_back();
+      first_page.args = {
+          {}, region::encode_versioned(region::KeptRepair::kVersion, superseded_copies(repairs[i], repairs))};
       for (const Bytes& bytes : call(holders[i], std::move(first_page)).values) {
         const crdt::Piece piece = region::decode_piece(bytes).value();
-        if (is_superseded(repairs[i], world.revision().file.placement.partition_of(piece.hash), repairs))
-          continue;
         call(holders[i], region::put_back_request({.piece = piece, .time_ms = 1}));
         ++pieces;
       }
@@ -404,6 +403,21 @@ void replica_lags_in_repair(uint64_t seed) {
   s.run_ms(20'000);
   expect_recovered_job(s);
   expect(s.count_jobs(MoveStage::kSecondJob) == 0, "a job that the survivors have finished is written back");
+}
+
+// The third region has never had the job. It gets the source from the origin, and passes that sync on.
+void region_lags_in_repair(uint64_t seed) {
+  constexpr uint32_t kLagging = 6;
+  MoveStage s(seed, true, 3);
+  for (uint32_t link = 0; link < 3 * kLagging; ++link) s.world.cut(link / 3, kLagging + link % 3);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  cut_regions(s);
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  replace_disk(s, 0);
+  for (uint32_t machine = kLagging; machine < kLagging + 3; ++machine) s.world.join(0, machine);
+  s.run_ms(30'000);
+  for (uint32_t link = 9; link < 3 * kLagging; ++link) s.world.join(link / 3, kLagging + link % 3);
+  expect_recovered_job(s);
 }
 
 // The move begins when a sync has been offered for the source's backlog, and before the sync is pulled.

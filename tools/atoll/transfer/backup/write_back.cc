@@ -38,8 +38,11 @@ class MovedDataRecovery {
     Status status = is_needed && options.confirm ? options.confirm() : ok();
     for (size_t i = 0; i < nodes_.size() && is_needed && status; ++i) status = save(nodes_[i], repairs_[i]);
     if (status && !options.only_saves) status = write_back();
-    for (const NodeNumber node : nodes_)
-      if (status) status = drop(node);
+    // A repeated command still needs the nodes that supersede the copies of others.
+    for (const bool is_direct : {false, true})
+      for (size_t i = 0; i < nodes_.size() && status; ++i)
+        if (repairs_[i].paths.contains(static_cast<char>(region::SyncPath::direct)) == is_direct)
+          status = drop(nodes_[i]);
     return status;
   }
 
@@ -53,8 +56,8 @@ class MovedDataRecovery {
     const std::string subject =
         "The unfinished repair from region " + cluster_.revision().file.region(origin_.region).name;
     if (!is_needed) return subject + " has lost no data, because all additions of its moves have arrived.";
-    return subject + " has removed moved data, which is now saved in the current folder" +
-           (only_saves ? "." : ", and written back where it was.");
+    return subject + " has removed moved data. This command saves that data in the current folder" +
+           (only_saves ? "." : ", and writes it back where it was.");
   }
 
   region::Request request_for(region::Op op) const {
@@ -86,9 +89,8 @@ class MovedDataRecovery {
                         topology::format(topology), nullptr, {});
     Meter meter("saving moved data");
     uint64_t digest = 0;
-    Status status = visit_lines(node, [&](Line&& line) {
+    Status status = visit_lines(node, repair, [&](Line&& line) {
       meter.advance_to(line.piece.hash);
-      if (is_superseded(repair, topology.placement.partition_of(line.piece.hash), repairs_)) return ok();
       digest = siphash24(topology.placement.seed, std::to_string(digest) + region::encode(line.piece));
       if (!line.more && digests_.insert(std::exchange(digest, 0)).second)
         saved.new_keys.insert(line.piece.key);
@@ -144,10 +146,12 @@ class MovedDataRecovery {
   }
 
   // Only the next piece tells whether a key goes on, so each line is held back until then.
-  Status visit_lines(NodeNumber node, const LineVisitor& visit) const {
+  Status visit_lines(NodeNumber node, const region::KeptRepair& repair, const LineVisitor& visit) const {
     std::optional<Line> held;
     region::Request request = request_for(region::Op::moved_data);
-    for (request.args.emplace_back();;) {
+    request.args = {
+        {}, region::encode_versioned(region::KeptRepair::kVersion, superseded_copies(repair, repairs_))};
+    while (true) {
       const Result<region::Response> page = ask(node, request);
       if (!page) return page.error();
       for (const Bytes& bytes : page->values) {
