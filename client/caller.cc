@@ -1,8 +1,19 @@
 #include "client/caller.h"
 
+#include "client/loop.h"
+
 namespace atolldb::client {
 
+Caller::Awaited::Awaited() { Loop::expect_blocking(); }
+
+void Caller::Awaited::wait() {
+  bool is_answered = false;
+  Loop::drive_until([&] { return is_answered = answered_.try_acquire(); });
+  if (!is_answered) answered_.acquire();
+}
+
 void Caller::Open::add() {
+  Loop::expect_blocking();
   const std::lock_guard lock(mutex_);
   ++added_;
 }
@@ -20,6 +31,8 @@ size_t Caller::Open::ended() {
 
 // Only a batch beyond the client's limit waits here, and looks for itself whether a call has ended.
 bool Caller::Open::wait_past(size_t ended) {
+  Loop::drive_until([&] { return this->ended() > ended; });
+  Loop::expect_blocking();
   std::unique_lock lock(mutex_);
   if (ended_ == ended && added_ == ended_ + 1) return false;
   while (ended_ == ended) changed_.wait_for(lock, std::chrono::milliseconds(1));
@@ -27,6 +40,7 @@ bool Caller::Open::wait_past(size_t ended) {
 }
 
 void Caller::Open::wait_for_all() {
+  Loop::drive_until([this] { return ended() == added_; });
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [this] { return added_ == ended_; });
 }

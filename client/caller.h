@@ -193,6 +193,17 @@ class Caller {
   // Ends the process on the thread that calls back, which would wait for itself.
   virtual void check_may_wait() const = 0;
 
+  // The reply of one blocking call. The calling thread may drive the client's connections while it waits.
+  class Awaited {
+   public:
+    Awaited();
+    void end() { answered_.release(); }
+    void wait();
+
+   private:
+    std::binary_semaphore answered_{0};
+  };
+
  private:
   // Calls of one batch that have no reply yet.
   class Open {
@@ -297,12 +308,12 @@ template <typename T>
 Reply<T> Caller::run(Call<T> call) {
   check_may_wait();
   Reply<T> out;
-  std::binary_semaphore answered{0};
+  Awaited awaited;
   start<T>(std::move(call), [&](Reply<T>&& reply) {
     out = std::move(reply);
-    answered.release();
+    awaited.end();
   });
-  answered.acquire();
+  awaited.wait();
   return out;
 }
 

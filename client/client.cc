@@ -1,7 +1,6 @@
 #include "client/client.h"
 
 #include <algorithm>
-#include <semaphore>
 #include <utility>
 
 #include "client/distance.h"
@@ -151,13 +150,14 @@ Response Client::call(Request&& request) { return call(std::move(request), targe
 Response Client::call(Request&& request, const Target& target) {
   check_may_wait();
   Response out;
-  std::binary_semaphore answered{0};
-  const bool taken = loop_->send(std::move(request), target, [&](Response&& response) {
+  Awaited awaited;
+  const Callback take = [&](Response&& response) {
     out = std::move(response);
-    answered.release();
-  });
-  if (!taken) return region::rejected(Errc::busy, "the client has reached its limit of requests in flight");
-  answered.acquire();
+    awaited.end();
+  };
+  if (!loop_->send(std::move(request), target, Callback(take)))
+    take(region::rejected(Errc::busy, "the client has reached its limit of requests in flight"));
+  awaited.wait();
   return out;
 }
 

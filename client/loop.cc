@@ -32,6 +32,8 @@ constexpr uint32_t kTopologyDeadlineMs = 2'000;
 // Counts the forks that have led to this process. A child increments the count before fork() returns.
 std::atomic<uint64_t> forks{0};
 
+thread_local const Loop* loop_of_thread = nullptr;
+
 void count_forks() {
   static const int counted = pthread_atfork(nullptr, nullptr, [] { forks.fetch_add(1); });
   ensure(counted == 0, "a handler of forks can be set");
@@ -97,7 +99,7 @@ Loop::Loop(const CoreConfig& config, topology::Topology topology, ClientKey key,
 
 Loop::~Loop() {
   stopping_ = true;
-  wake();
+  resume_thread();
   if (thread_.joinable()) thread_.join();
   ::close(wake_fd_);
 }
@@ -106,6 +108,8 @@ void Loop::wake() {
   const uint64_t one = 1;
   ensure(write(wake_fd_, &one, sizeof one) == sizeof one || errno == EAGAIN, "the eventfd cannot be written");
 }
+
+bool Loop::on_thread() const { return loop_of_thread == this; }
 
 bool Loop::forked() const { return forks_ != forks.load(std::memory_order_relaxed); }
 
@@ -120,15 +124,13 @@ bool Loop::send(region::Request&& request, const Target& target, Callback&& call
     in_flight_.fetch_sub(1);
     return false;
   }
-  if (on_thread()) {
-    ensure(core_.submit(now_, std::move(request), target, std::move(callback)), "the core counts otherwise");
-    return true;
+  if (!is_driver()) {
+    if (!try_to_drive_or_enqueue(request, target, callback)) return true;
+    now_ = monotonic_now();
+  } else if (on_thread()) {
+    has_sent_as_driver_ = true;
   }
-  {
-    const std::lock_guard lock(mutex_);
-    inbox_.push_back({std::move(request), target, std::move(callback)});
-  }
-  if (idle_.exchange(false)) wake();
+  ensure(core_.submit(now_, std::move(request), target, std::move(callback)), "the core counts otherwise");
   return true;
 }
 
@@ -137,22 +139,22 @@ void Loop::set_round_trips(RoundTrips round_trips) {
     const std::lock_guard lock(mutex_);
     round_trips_ = std::move(round_trips);
   }
-  wake();
+  resume_thread();
 }
 
 std::vector<NodeStatistics> Loop::statistics() {
   if (forked()) return {};
-  if (on_thread()) return core_.statistics();
+  if (is_driver()) return core_.statistics();
   std::future<std::vector<NodeStatistics>> answer;
   {
     const std::lock_guard lock(mutex_);
     answer = inquirers_.emplace_back().get_future();
   }
-  wake();
+  resume_thread();
   return answer.get();
 }
 
-// ---- the loop's thread
+// ---- the driver
 
 void Loop::take_inbox() {
   RoundTrips round_trips;
@@ -170,15 +172,24 @@ void Loop::take_inbox() {
   taken_.clear();
 }
 
-void Loop::settle() {
+bool Loop::settle() {
   for (;;) {
-    for (const Move& move : core_.take_moves())
-      if (on_move_) on_move_(move);
+    if (const std::vector<Move> moves = core_.take_moves(); on_move_) moves_.append_range(moves);
+    if (!moves_.empty() && !on_thread()) return true;
+    for (const Move& move : std::exchange(moves_, {})) on_move_(move);
     std::vector<Completion> completions = core_.take_completions();
     if (completions.empty()) break;
     in_flight_.fetch_sub(static_cast<uint32_t>(completions.size()));
+    // The thread leaves before it wakes the caller, whose next call would otherwise find it still driving.
+    const bool has_left = on_thread() && core_.in_flight() == 0 && try_to_leave_for_caller();
     for (Completion& one : completions) one.callback(std::move(one.response));
+    if (has_left) return false;
   }
+  flush_links();
+  return true;
+}
+
+void Loop::flush_links() {
   for (const LinkId link : core_.take_closes()) links_.close(link);
   for (const LinkId link : core_.take_opens()) {
     const topology::Node* const node = present_->find(core_.node_of(link));
@@ -197,9 +208,9 @@ void Loop::flush(LinkId link) {
   }
 }
 
-Duration Loop::idle_time() {
+Duration Loop::idle_time(Instant until) {
   const Instant look = core_.in_flight() > 0 ? look_for_progress_at_ : Instant::never();
-  const Instant deadline = std::min(core_.next_deadline(), look);
+  const Instant deadline = std::min({core_.next_deadline(), look, until});
   if (deadline == Instant::never()) return kIdleMax;
   return std::max(Duration{}, std::min(kIdleMax, deadline - now_));
 }
@@ -228,6 +239,7 @@ void Loop::ask_for_topology() {
   const bool taken = core_.submit(now_, std::move(request), target,
                                   [this](region::Response&& response) { take_topology(response); });
   if (taken) in_flight_.fetch_add(1);
+  has_sent_as_driver_ = true;
 }
 
 void Loop::take_topology(const region::Response& response) {
@@ -264,26 +276,33 @@ void Loop::drop(LinkId link, const std::string& why) {
   core_.handle_link_down(now_, link, why);
 }
 
+bool Loop::step() {
+  now_ = monotonic_now();
+  if (on_thread()) take_inbox();
+  look_for_progress();
+  core_.handle_tick(now_);
+  ask_for_topology();
+  return settle();
+}
+
+void Loop::wait_for_events(Instant until) {
+  idle_ = true;
+  bool news = false;
+  {
+    const std::lock_guard lock(mutex_);
+    news = has_news();
+  }
+  const bool woken = links_.poll(wake_fd_, news ? Duration{} : idle_time(until), *this);
+  idle_ = false;
+  uint64_t wakes = 0;
+  if (woken) ensure(read(wake_fd_, &wakes, sizeof wakes) == sizeof wakes, "the eventfd was readable");
+}
+
 void Loop::run() {
   block_signals();
-  while (!stopping_) {
-    now_ = monotonic_now();
-    take_inbox();
-    look_for_progress();
-    core_.handle_tick(now_);
-    ask_for_topology();
-    settle();
-    idle_ = true;
-    bool news = false;
-    {
-      const std::lock_guard lock(mutex_);
-      news = !inbox_.empty() || !round_trips_.empty();
-    }
-    const bool woken = links_.poll(wake_fd_, news ? Duration{} : idle_time(), *this);
-    idle_ = false;
-    uint64_t wakes = 0;
-    if (woken) ensure(read(wake_fd_, &wakes, sizeof wakes) == sizeof wakes, "the eventfd was readable");
-  }
+  loop_of_thread = this;
+  driving_ = std::this_thread::get_id();
+  while (!stopping_) step() ? wait_for_events() : park();
   take_inbox();
   core_.close();
   for (Completion& one : core_.take_completions()) one.callback(std::move(one.response));

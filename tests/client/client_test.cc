@@ -190,6 +190,31 @@ TEST_CASE("client: many requests under way, batched in frames and all answered",
   for (int i = 0; i < 100; ++i) CHECK(client->add("k" + std::to_string(i), 0).value == kRequests / 100);
 }
 
+TEST_CASE("client: a lone blocking caller drives the loop, and never runs another call's callback",
+          "[client]") {
+  Region region;
+  const auto client = region.client();
+  constexpr int kCalls = 200;
+  const std::thread::id self = std::this_thread::get_id();
+  int on_caller = 0;
+  static std::atomic<std::thread::id> reply_thread;
+  Call<Got> get = calls::get("a");
+  get.take = [](Response&, Got&) { reply_thread = std::this_thread::get_id(); };
+  for (int i = 0; i < kCalls; ++i) {
+    REQUIRE(client->run(get).done());
+    on_caller += reply_thread == self ? 1 : 0;
+    if (i % 10 != 0) continue;
+    std::promise<std::thread::id> called_back;
+    client->start<Unit>(calls::set("a", "1"), [&](Reply<Unit>&&) {
+      client->statistics();
+      called_back.set_value(std::this_thread::get_id());
+    });
+    REQUIRE(client->get("a").done());
+    CHECK(called_back.get_future().get() != self);
+  }
+  CHECK(on_caller > 0);
+}
+
 TEST_CASE("client: a batch of more than may be under way, each key answered", "[client]") {
   Region region;
   Options options{.region = "eu"};
