@@ -10,6 +10,7 @@
 #include "crdt/replica/extent_string.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/list_versions.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/types/fields.h"
 #include "crdt/types/maps/field.h"
 #include "crdt/types/registers/placed_items.h"
@@ -233,6 +234,24 @@ Result<Mutation> write_beneath_increments(const Settling& by, const Conflict& lo
   return out;
 }
 
+// Gives the written value of a hash field the TTL that the loser's own region has given it, in place of the
+// winner's TTL.
+Result<Mutation> with_field_ttl_of(const Conflict& loser, const KeyState& key, Result<Mutation>&& write) {
+  if (!write || !write->delta || !loser.field || loser.row != RowTag::field || loser.what != Hidden::value)
+    return std::move(write);
+  const Row row = key.stored(row_of_item(loser));
+  const auto own = std::ranges::find_if(
+      row.live, [&](const Live& l) { return l.dot == loser.dot && !l.is_field_timer && !l.is_total(); });
+  if (own == row.live.end() || !any_field_ttl(row.live)) return std::move(write);
+  for (Live& l : find_part(write->update(), row_of_item(loser))->live) {
+    if (!l.is_added() || l.is_field_timer || l.dot != write->update().dot()) continue;
+    l.field_until_ms = has_only_concurrent_ttl(row, *own) ? kNever : field_deadline(row, *own);
+    l.since_ms = 0;
+    l.basis.clear();
+  }
+  return std::move(write);
+}
+
 // No winning value has the update's own dot, so write_back() journals the winning value.
 Result<Mutation> replace_if_seen(const Settling& by, const KeyState& key, const Conflict& conflict, Hlc hlc) {
   const Result<bool> is_seen = has_seen_replaced(by, key, conflict);
@@ -279,9 +298,10 @@ Result<Mutation> take_loser(const Settling& by, const Conflict& loser) {
   if (loser.what == Hidden::value)
     if (const std::vector<Live> values = values_at(key, loser); takes_increments(values, loser.value)) {
       if (!has_seen(by, values, false)) return has_changed();
-      return if_journal_has_room(key, write_beneath_increments(by, loser, values));
+      return if_journal_has_room(key,
+                                 with_field_ttl_of(loser, key, write_beneath_increments(by, loser, values)));
     }
-  Result<Mutation> out = replace_if_seen(by, key, loser, loser.hlc);
+  Result<Mutation> out = with_field_ttl_of(loser, key, replace_if_seen(by, key, loser, loser.hlc));
   if (!out || !out->delta || !is_hidden_type(loser)) return if_journal_has_room(key, std::move(out));
   const auto behind = items_of(key, [&](const Collection& one) { return one.hidden > loser.what; });
   if (!behind) return behind.error();

@@ -50,12 +50,19 @@ const region::KeptRepair* find_due_repair(const region::NodeState& state, BytesV
   return nullptr;
 }
 
-region::Response describe_repair(const region::Node& node, const region::KeptRepair& repair) {
+// The node has also seen the values that have arrived in order since the repair's first sync.
+region::Response describe_repair(const region::Node& node, region::KeptRepair repair) {
   const region::NodeState& state = node.state();
   const auto has_records = [&state](const auto& one) { return has_departed_records(state, *one.second); };
   if (!is_gone(state, repair.origin) || state.held.rows.kept().is_watching() ||
       std::ranges::any_of(node.partitions(), has_records))
     return region::rejected(Errc::unavailable, "this node still settles the updates of the given-up region");
+  for (const auto& [id, partition] : node.partitions()) {
+    if (raw(id) >= repair.clocks_before.size() || partition->unordered().empty()) continue;
+    crdt::DotSet later = partition->data().clock();
+    later.subtract(partition->unordered());
+    repair.clocks_before[raw(id)].join(later);
+  }
   return {.value = region::encode_versioned(region::KeptRepair::kVersion, repair)};
 }
 
@@ -91,8 +98,10 @@ region::Response read_moved_data(const region::Node& node, const region::Request
   const region::KeptRepair* repair = find_due_repair(state, request.value);
   if (repair == nullptr) return {};
   if (request.args.empty()) return describe_repair(node, *repair);
-  const auto superseded = region::decode_versioned<region::SupersededCopies>(
-      region::KeptRepair::kVersion, request.args.back(), "the superseded copies");
+  const auto superseded = request.args.size() == 1
+                              ? Result<region::SupersededCopies>(region::SupersededCopies())
+                              : region::decode_versioned<region::SupersededCopies>(
+                                    region::KeptRepair::kVersion, request.args[1], "the superseded copies");
   if (!superseded) return region::rejected(superseded.error());
   auto page = state.held.rows.kept().read(*repair, request.args.front(), *superseded,
                                           state.topology.placement, state.data_time_ms());

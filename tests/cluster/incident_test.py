@@ -233,10 +233,27 @@ for asked in questions:
         self.assertEqual(self.listed("--lost"), [])
 
     def test_every_portion_of_a_large_stored_result_counts_as_a_copy(self) -> None:
-        members = 5_000
-        self.pipeline("eu", [("ZADD", "points", *(word for n in range(members) for word in (n, n)))])
-        self.diverge([("ZUNIONSTORE", "sum", 1, "points")], [("ZUNIONSTORE", "sum", 1, "points")])
-        self.assertEqual(self.cluster.metrics("eu-1")["atoll_conflicts_open"], members)
+        sizes = (1_100, 5_000)  # The coordinator splits the first result, and the port splits the second one.
+        self.pipeline("eu", [("ZADD", size, *(word for n in range(size) for word in (n, n))) for size in sizes])
+        stores: list[Words] = [("ZUNIONSTORE", f"sum{size}", 1, size) for size in sizes]
+        self.diverge(stores, stores)
+        self.assertEqual(self.cluster.metrics("eu-1")["atoll_conflicts_open"], sum(sizes))
+
+    def test_a_preferred_field_keeps_its_own_ttl(self) -> None:
+        def write(field: str, value: str, ttl: int) -> list[Words]:
+            timers: list[Words] = [("HEXPIRE", "timers", ttl, "FIELDS", 1, field)] if ttl else []
+            return [("HSETEX", "hash", *(("EX", ttl) if ttl else ()), "FIELDS", 1, field, value),
+                    ("HSET", "timers", field, value), *timers]
+
+        ttls = {"a": (0, 5000), "b": (9000, 1000), "c": (2000, 0)}
+        in_eu, in_us = ([words for field, ttl in ttls.items() for words in write(field, name, ttl[side])]
+                        for side, name in enumerate(("eu", "us")))
+        self.diverge(in_eu, in_us)
+        self.settle("resolve", "--all", "--prefer", "eu")
+        for key in ("hash", "timers"):
+            self.assertEqual(self.redis("us", "HMGET", key, *ttls), [b"eu"] * 3)
+            left = self.redis("us", "HTTL", key, "FIELDS", 3, *ttls)
+            self.assertEqual([round(ttl, -3) if ttl > 0 else ttl for ttl in left], [-1, 9000, 2000], key)
 
     def test_one_filter_selects_and_a_summary_groups(self) -> None:
         def writes(name: str) -> list[Words]:

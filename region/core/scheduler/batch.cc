@@ -353,8 +353,9 @@ Status Batch::store_portion(const Request& request) {
     if (!last) return ok();
     response = std::move(*last);
   } else {
-    const Request portion{
+    Request portion{
         .op = replaced_ == 0 ? request.op : adds, .key = request.key, .args = {args.begin(), args.end()}};
+    arg::OfCopiedSum::set(portion, arg::OfCopiedSum::of(request));
     response = draft_.perform(portion, removal_limit());
     if (crdt::asks_for_portions(response.code, response.message)) return begin_removal(portion);
   }

@@ -408,7 +408,9 @@ void replica_lags_in_repair(uint64_t seed) {
 // The third region has never had the job. It gets the source from the origin, and passes that sync on.
 void region_lags_in_repair(uint64_t seed) {
   constexpr uint32_t kLagging = 6;
-  MoveStage s(seed, true, 3);
+  WorldOptions options = MoveStage::move_options(seed, true, 3);
+  options.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10, .log_bytes_max = 256U << 10};
+  MoveStage s(options);
   for (uint32_t link = 0; link < 3 * kLagging; ++link) s.world.cut(link / 3, kLagging + link % 3);
   s.push(s.lists[0], MoveStage::kFirstJob);
   cut_regions(s);

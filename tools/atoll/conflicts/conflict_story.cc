@@ -59,9 +59,10 @@ const char* why_shown(const ConflictEntry& entry) {
   return "A key shows the first of its types in the order string, set, map, zset, list";
 }
 
-// A listed conflict does not tell whether its values are copies of a counter, unless they are equal.
+// A listed conflict does not tell whether its values are copies of a counter.
 const char* note_on_copied_counters(const ConflictEntry& entry) {
-  if (entry.what != Hidden::value || entry.item_of >= crdt::Type::list || !Decimal::parse(entry.value))
+  if (entry.what != Hidden::value || entry.has_expired || entry.item_of >= crdt::Type::list ||
+      !Decimal::parse(entry.value))
     return "";
   return "\nIf RENAME, COPY, MOVE or a STORE command copied these numbers from a counter, each number has "
          "only\n"
