@@ -85,7 +85,7 @@ bool may_be_joined(const Command& command, const std::vector<BytesView>& words, 
   if (!node.stretched || command.routine == nullptr || session.tracking ||
       !node.cluster_has(Ability::bundled_pops) || command.has(Command::kScript) || is_atolls_own(command))
     return false;
-  // Such a write fits into a transaction, or goes on in portions while its pipeline waits (falls_back()).
+  // A joined write fits into a transaction, or goes on in portions while its pipeline waits (falls_back()).
   constexpr uint64_t kFits = Command::kReadOnly | Command::kIsolated | Command::kPops | Command::kLooksFirst;
   const bool may_delay = !command.has(Command::kOneStep | Command::kBlocks);
   return ((may_delay && (command.has(kFits) || stores_from_sources(command))) ||
