@@ -25,6 +25,9 @@ inline constexpr Errc kBusyGroup{138};
 inline constexpr Errc kOutOfMemory{139};  // A cache cannot make room for the write.
 
 inline constexpr Errc kSeveralUpdates{140};  // The commands of a transaction cannot form one update.
+// A later request of an open draft would see a torn expiry. The sender starts again with
+// arg::LocksWholeScope.
+inline constexpr Errc kExpiryInOpenDraft{141};
 }  // namespace cause
 
 constexpr bool is_cause(Errc code) { return code >= cause::kNeedsOperator; }
@@ -35,7 +38,7 @@ constexpr Errc general_code(Errc code) {
   if (!is_cause(code)) return code;
   if (code == cause::kNeedsOperator) return Errc::unavailable;
   if (code == cause::kNeedsUpgrade) return Errc::version;
-  if (code == cause::kLargeReplies) return Errc::busy;
+  if (code == cause::kLargeReplies || code == cause::kExpiryInOpenDraft) return Errc::busy;
   if (code == cause::kUnknownRight) return Errc::forbidden;
   if (code == cause::kSeveralUpdates) return Errc::refused;
   return code == cause::kNoStream ? Errc::not_found : Errc::invalid;

@@ -255,7 +255,7 @@ std::vector<Dot> timers_of_earlier_life(const KeyState& key, const Row& string, 
 
 // Returns whether a stored value or sum would have expired by now without the closed timers in force.
 bool depends_on_closed_timers(const KeyState& key, Row string) {
-  const Lifetimes with = key.lifetimes();
+  const Lifetimes& with = key.lifetimes();
   std::erase_if(string.timers,
                 [&](const Timer& timer) { return timer.is_closed() && with.is_in_force(timer); });
   const Lifetimes without(string, key.replica().time(), [&key](const TimerScope& scope) {

@@ -102,11 +102,6 @@ inline constexpr size_t kLargeReplyBytes = 16u << 10;
 inline constexpr const char* kNeedsSeveralUpdates =
     "a command on siblings cannot share an update with the transaction's other writes; nothing was done";
 
-// A later request of an open draft is refused with this message if it would see a torn expiry. The sender
-// repeats the transaction with arg::LocksWholeScope.
-inline constexpr const char* kExpiryInOpenDraft =
-    "keys that a script does not declare have expired during its transaction; nothing was done";
-
 // Returns the watch token that must still be valid, or an empty view.
 inline BytesView watch_token_of(const Request& request) {
   return request.args.empty() || arg::HasChecks::of(request) ? BytesView() : BytesView(request.args[0]);

@@ -55,7 +55,9 @@ Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64
   Result<Batch::Ran> ran = batch.run(waiter.request, seed, steps_left);
   // The time of a draft with its whole group stands still, so the request starts again only once.
   if (ran && has_paused && has_torn_expiry(waiter)) {
-    if (has_flag(waiter.request, TransactionFlag::continues)) return {Errc::busy, kExpiryInOpenDraft};
+    if (has_flag(waiter.request, TransactionFlag::continues))
+      return {cause::kExpiryInOpenDraft,
+              "keys that a script does not declare have expired during its transaction; nothing was done"};
     waiter.claim->add_whole_group();
     ran->progress = Batch::Progress::blocked;
   }

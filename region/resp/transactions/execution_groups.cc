@@ -110,7 +110,7 @@ Task<> Execution::commit_groups(Conversation& c, std::optional<LockedGroups>& lo
         co_await commit_in_turn(c, plan_, running_, *locked);
     }
     co_await locked->release(c);
-    has_met_expiry |= locked->failure && locked->failure->message == region::kExpiryInOpenDraft;
+    has_met_expiry |= locked->failure && locked->failure->cause == cause::kExpiryInOpenDraft;
     if (may_commit == nullptr && locked->has_joined_too_much())
       keeps_groups_apart = true;
     else if (!may_pass_next_time(*locked) || kind_ == Kind::lone || session_.forwarded ||
