@@ -116,9 +116,12 @@ class Replica:
         base = dict(r.base or ())
         totals = {d: v[2] if d[0] not in base or base[d[0]][0] < v[1] else v[2] - base[d[0]][1] for d, v in r.live.items() if v[0] == 't'}
         win = max(bases, key=lambda d: (bases[d][1], d)) if bases else None
-        if win and not isinstance(bases[win][2], int):     # equal text counts as shown; equal numbers may be copied sums
-            return {d for d, v in bases.items() if d == win or v[2] == bases[win][2] and not bug('an equal field is journalled')}, bases[win][2]
-        return ({win} if win else set()) | set(totals), (bases[win][2] if win else 0) + sum(totals.values())
+        # A value that equals the winner counts as shown.  The model has no copies of counters, which are the exception.
+        shown = {d for d, v in bases.items()
+                 if d == win or v[2] == bases[win][2] and not bug('an equal field is journalled')}
+        if win and not isinstance(bases[win][2], int):
+            return shown, bases[win][2]
+        return shown | set(totals), (bases[win][2] if win else 0) + sum(totals.values())
     def observed(self, r):         # the baselines that a write over this field's totals records and passes on
         if bug('held baselines not passed on'): base = None
         else: base = r.base
@@ -416,9 +419,10 @@ class Oracle:
     def shown(self, bases, adds):  # (dots, value) of a string or a field
         say = lambda d: self.ops[d].arg[1] if self.ops[d].kind in ('hset', 'hadd') else self.ops[d].arg
         win = max(bases, key=lambda d: (self.ops[d].stamp, d)) if bases else None
+        shown = {d for d in bases if d == win or self.ops[d].kind == 'hset' and say(d) == say(win)}
         if win and not isinstance(say(win), int):
-            return {d for d in bases if d == win or self.ops[d].kind == 'hset' and say(d) == say(win)}, say(win)
-        return ({win} if win else set()) | adds, (say(win) if win else 0) + sum(say(d) for d in adds)
+            return shown, say(win)
+        return shown | adds, (say(win) if win else 0) + sum(say(d) for d in adds)
     def fields(self, facts, k):
         all = {u[2]: self.register(facts, u) for u in {u for _, u in facts if u[:2] == ('f', k)}}
         return {x: (b, a) for x, (b, a) in all.items() if b or a}
