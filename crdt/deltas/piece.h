@@ -87,7 +87,7 @@ struct Piece {
   // of the exact form have this flag.
   bool has_own_times = false;
   bool is_bitmap = false;        // The string merges bit by bit (saved_bitmap.h).
-  bool has_copied_sums = false;  // The string's values conflict even if they are equal (Live::is_copied_sum).
+  bool has_copied_sums = false;  // An item's siblings conflict even if they are equal (Live::is_copied_sum).
   bool has_flags() const { return has_own_times || is_bitmap || has_copied_sums; }
   bool is_restorable() const { return state == State::shown || (state == State::hidden && has_own_times); }
   bool is_string() const { return kind == Kind::string || kind == Kind::extents; }

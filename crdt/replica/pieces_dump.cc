@@ -152,10 +152,11 @@ class KeyDump {
     if (!make_room(position)) return;
     Piece* const first =
         position.skip == 0 ? &piece_of(type, to_piece_time(row.live.front().until_ms)) : nullptr;
+    const bool is_copy =
+        std::ranges::any_of((type == Type::string ? key_.string() : row).live, &Live::is_copied_sum);
     SavedItem saved = save_item(key_, type, std::move(row), first != nullptr ? first->until_ms : 0);
     if (first != nullptr) {
-      first->has_copied_sums = type == Type::string && saved.item.values.size() > 1 &&
-                               std::ranges::any_of(key_.string().live, &Live::is_copied_sum);
+      first->has_copied_sums |= is_copy && saved.item.values.size() > 1;
       add(*first, std::move(saved.item));
       ++position.skip;
     }

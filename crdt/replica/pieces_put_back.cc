@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/decimal.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry.h"
@@ -62,7 +63,6 @@ Result<std::vector<Live>> values_of(PieceItem& item, const PutBack& put, const D
   std::vector<Live> out(item.value_count(), {.dot = dot});
   for (size_t i = 0; i < out.size(); ++i) {
     const PieceExpiry expiry = expiry_of(put.piece, item, canary("put_back_with_one_expiry") ? 0 : i);
-    out[i].is_copied_sum = put.piece.has_copied_sums;
     out[i].until_ms = from_piece_time(expiry.key_ms);
     out[i].field_until_ms = from_piece_time(expiry.field_ms);
   }
@@ -71,6 +71,9 @@ Result<std::vector<Live>> values_of(PieceItem& item, const PutBack& put, const D
     if (!stamp) return stamp.error();
     out[i].hlc = i + 1 < out.size() ? std::max(*stamp, Hlc{out[i + 1].hlc.value + 1}) : *stamp;
     out[i].value = std::move(item.values[i].value);
+    // The flag covers a whole piece, whose other items may be text or may have no siblings.
+    out[i].is_copied_sum = put.piece.has_copied_sums && (put.piece.kind == Piece::Kind::string ||
+                                                         (out.size() > 1 && Decimal::parse(out[i].value)));
   }
   std::erase_if(out, [&](const Live& l) { return std::min(l.until_ms, l.field_until_ms) <= now.wall_ms(); });
   return out;
@@ -360,6 +363,11 @@ class PutBackUpdate {
   std::map<RowName, uint64_t> own_times_;  // These are the saved times of the values that the update adds.
 };
 
+bool may_mark_sums(const Origin& origin, Piece::Kind kind) {
+  if (kind == Piece::Kind::string) return origin.marks_sums;
+  return origin.marks_item_sums && (kind == Piece::Kind::map || kind == Piece::Kind::zset);
+}
+
 // Each piece of a hidden string in extents has that string's timestamp.
 Result<Mutation> put_back_hidden_extents(Replica& replica, const PutBack& put, Hlc stamp, const Dot& dot,
                                          Hlc hlc) {
@@ -387,7 +395,7 @@ Result<Mutation> put_back(Replica& replica, PutBack&& put, const Dot& dot, Hlc h
       return put_back_bitmap(replica, std::move(put), *stamp, dot, hlc);
     if (put.piece.kind == Piece::Kind::extents) return put_back_extents(replica, put, *stamp, dot, hlc);
   }
-  put.piece.has_copied_sums &= put.piece.kind == Piece::Kind::string && replica.origin().marks_sums;
+  put.piece.has_copied_sums &= may_mark_sums(replica.origin(), put.piece.kind);
   auto wanted = wanted_items(put, dot, hlc);
   if (!wanted) return wanted.error();
   if (wanted->empty()) return with_result(PutBackResult::expired);

@@ -255,6 +255,19 @@ class Stories(ExactTest):
         self.put_back("feed", "--replace")
         self.assertEqual(pipeline(self.eu, [("BITCOUNT", "wide"), ("BITCOUNT", "prepared")]), [2500, 1])
 
+    def test_equal_copies_of_fields_and_scores_keep_their_conflicts(self) -> None:
+        self.begin_two_regions()
+        writes: list[Words] = [("HINCRBY", "hash", "n", 5), ("COPY", "hash", "copied hash"),
+                               ("ZINCRBY", "scores", 5, "ada"), ("COPY", "scores", "copied scores"),
+                               ("HSET", "copied hash", "text", "equal"), ("HSET", "written", "n", 5)]
+        self.conflict(writes, writes)
+        self.save("copies")
+        self.put_back("copies", "--database", "0:1")
+        self.settle()
+        # The listing covers all databases, so each conflict appears for the original and for the restored key.
+        self.assertEqual({key: len(lost) for key, lost in losing_values(self.eu).items()},
+                         {"copied hash": 2, "copied scores": 2})
+
     @long_only
     def test_siblings_beyond_one_piece_come_back_from_the_feed(self) -> None:
         self.begin_two_regions()
