@@ -11,6 +11,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import rotation
+
 DEFAULT_TIER = Path(__file__).resolve().parents[1] / "tests/default_tier.txt"
 Test = dict[str, Any]
 
@@ -45,6 +47,12 @@ def default_tier(tests: list[Test]) -> set[str]:
     return (in_suites(tests, "fast") - in_suites(tests, "check") - removed) | added
 
 
+def resting(tests: list[Test]) -> set[str]:
+    """Returns the tests that the rotation leaves out. The default tests always run."""
+    rotated = [test for test in tests if "long" not in suites_of(test)]
+    return rotation.resting_tests(rotated) - default_tier(tests)
+
+
 def select(tests: list[Test], args: argparse.Namespace) -> list[Test]:
     names = {test["name"] for test in tests}
     suites = {suite for test in tests for suite in suites_of(test)}
@@ -57,6 +65,8 @@ def select(tests: list[Test], args: argparse.Namespace) -> list[Test]:
         chosen -= default_tier(tests)
     if args.long:
         chosen |= in_suites(tests, "long")
+    if os.environ.get("ATOLL_ROTATE_TESTS") and not args.name:
+        chosen -= resting(tests)
     if args.part:
         cluster = in_suites(tests, "cluster")
         chosen &= cluster if args.part == "cluster" else names - cluster
@@ -74,10 +84,12 @@ def main() -> None:
     parser.add_argument("--targets", action="store_true", help="print the targets instead of the names")
     parser.add_argument("--with-untested", action="store_true",
                         help="add the programs that no tier builds, such as the benchmarks")
+    parser.add_argument("--resting", action="store_true",
+                        help="print the slow tests that are left out if ATOLL_ROTATE_TESTS is set")
     args = parser.parse_args()
     all_tests = introspect(args.build, "tests")
     tests = select(all_tests, args)
-    lines = [test["name"] for test in tests]
+    lines = sorted(resting(all_tests)) if args.resting else [test["name"] for test in tests]
     if args.targets:
         needed = {target for test in tests for target in test["depends"]}
         targets = introspect(args.build, "targets")

@@ -66,8 +66,8 @@ class BuildScripts(unittest.TestCase):
         self.assertEqual(sorted(line.split()[0] for line in listed.splitlines()), ["liburing", "libzstd", "lmdb"])
 
     def test_each_test_belongs_to_exactly_one_run(self) -> None:
-        def names(*options: str) -> list[str]:
-            done = run(SOURCE / "tools/select_tests.py", self.build, *options)
+        def names(*options: str, rotates: str = "") -> list[str]:
+            done = run(SOURCE / "tools/select_tests.py", self.build, *options, ATOLL_ROTATE_TESTS=rotates)
             self.expect(0, done)
             return done.stdout.splitlines()
 
@@ -77,6 +77,8 @@ class BuildScripts(unittest.TestCase):
         parts = [names("--tier=full", "--long", "--part=" + part) for part in ("cluster", "other")]
         self.assertCountEqual(sum(parts, names("--suite=check")), {test["name"] for test in tests})
         self.expect(1, run(SOURCE / "tools/select_tests.py", self.build, "--name=node kill"), "cluster node kill")
+        everything = "--tier=full", "--suite=check", "--suite=cluster", "--suite=sim", "--suite=client"
+        self.assertCountEqual(names(*everything, rotates="1") + names("--resting"), names(*everything))
 
     def test_a_failed_configuration_leaves_no_option_behind(self) -> None:
         self.expect(1, self.configure("-Dtests=true", "-Dwerror=true", lmdb=None))

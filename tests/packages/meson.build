@@ -2,6 +2,7 @@
 test('packages', python3, args: [files('packages_test.py'), meson.project_source_root(), meson.project_build_root()],
   depends: [atoll_exe, atolld_exe], suite: ['fast', 'tools'])
 test('build scripts', python3, args: files('build_scripts_test.py'), suite: 'tools', timeout: 120)
+test('rotation of slow tests', python3, args: files('rotation_test.py'), suite: ['check', 'tools'])
 test('README on Debian 13', python3, args: files('readme_test.py'), suite: 'long', is_parallel: false, timeout: 10800)
 test('packages installed', python3, args: files('install_test.py'),
   suite: 'long', is_parallel: false, timeout: 7200)
