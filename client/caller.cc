@@ -1,15 +1,25 @@
 #include "client/caller.h"
 
+#include <linux/futex.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
 #include "client/loop.h"
 
 namespace atolldb::client {
 
 Caller::Awaited::Awaited() { Loop::expect_blocking(); }
 
+// The waiting thread may have destroyed the object before the system call, which uses only its address.
+void Caller::Awaited::end() {
+  if (state_.exchange(kAnswered) == kSleeping) syscall(SYS_futex, &state_, FUTEX_WAKE_PRIVATE, 1);
+}
+
+// The waits of the standard library spin and yield first, which is in vain during a round trip.
 void Caller::Awaited::wait() {
-  bool is_answered = false;
-  Loop::drive_until([&] { return is_answered = answered_.try_acquire(); });
-  if (!is_answered) answered_.acquire();
+  Loop::drive_until([this] { return state_ == kAnswered; });
+  if (uint32_t expected = kUnanswered; !state_.compare_exchange_strong(expected, kSleeping)) return;
+  while (state_ != kAnswered) syscall(SYS_futex, &state_, FUTEX_WAIT_PRIVATE, kSleeping, nullptr);
 }
 
 void Caller::Open::add() {

@@ -7,6 +7,7 @@
 // is bounded (Options::in_flight_max); beyond it a call is rejected with Errc::busy, except by run_all(),
 // which waits for its own.
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -15,7 +16,6 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <semaphore>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -197,11 +197,14 @@ class Caller {
   class Awaited {
    public:
     Awaited();
-    void end() { answered_.release(); }
+    // Neither function may be inline: the application and the library can have different standard libraries,
+    // whose waits and notifications do not work together.
+    void end();
     void wait();
 
    private:
-    std::binary_semaphore answered_{0};
+    enum State : uint32_t { kUnanswered, kSleeping, kAnswered };
+    std::atomic<uint32_t> state_{kUnanswered};
   };
 
  private:
