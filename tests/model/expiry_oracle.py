@@ -310,16 +310,16 @@ class Oracle:
                 kills = self.less_expired(kills, s)
             anchors = self.of(kills & self.needed_anchors(s), "sadd", "hset")
             op, kills = replace(op, supersedes={d: s.deadlines[d] for d in anchors}), kills - anchors
-            hidden = self.last_adds((kills & s.fresh) - s.shown)
+            hidden = self.last_adds((kills & s.fresh) - s.shown - self.like_winner(s))
         if self.begins_anew(s) and op.kind in (*ADDS, "sadd", "hset") and self.in_force(s, op.time):
             kills |= self.all_but_pending(s, self.of(s.past, "expire", *SETS) - self.left(s, kept))
             kills |= {d for d in self.in_force(s, op.time) if self.ops[d].names and op.kind == "add"}
         return replace(op, kills=kills, hidden={**op.hidden, **{d: s.deadlines[d] for d in hidden}})
 
     def like_winner(self, s: State) -> Dots:
-        """The siblings that have the value of the winning string need no journal record, whatever their TTLs are."""
-        values = {self.ops[d].arg for d in self.of(s.shown, *SETS)}
-        return frozenset(d for d in self.of(s.fresh, *SETS) if self.ops[d].arg in values)
+        """The siblings that have the value of the winning string or field need no journal record, whatever their TTLs."""
+        values = {self.ops[d].arg for d in self.of(s.shown, *SETS, "hset")}
+        return frozenset(d for d in self.of(s.fresh, *SETS, "hset") if self.ops[d].arg in values)
 
     def less_expired(self, values: Dots, s: State) -> Dots:
         """A total that has not expired goes with its earlier lives."""

@@ -271,6 +271,9 @@ class Region(Replica):
         collection ends with its anchored timer, even if a clock that is ahead has already begun the next life."""
         view = self.at(k, time)
         shown = view.read(k)[1]
+        for field in view.fields(k).values():  # A losing value that equals the winner does not extend the TTL.
+            ranked = sorted((v[1], d) for d, v in field.live.items() if v[0] == "b")
+            shown = shown - {d for _, d in ranked[:-1]}
         deadlines = {d: own(v) for rid in view.rows_of(k) for d, v in view.live(rid).items() if d in shown}
         of_sibling = [deadlines[d] for d in shown if d in self.siblings(k)]
         timers = [t for t in self.timers(k).values() if not t.string and view.read(k)[0] != "string"]
