@@ -98,7 +98,8 @@ class Snapshots(SnapshotTest):
                 self.assert_in_order(self.back_up("--full"))
 
     def test_with_different_clocks_no_backup_has_a_write_without_the_writes_before_it(self):
-        self.begin(nodes=3, partitions=16, feed_hours=1)
+        # The placement is random, so a node may be the first choice for only a few of 16 partitions.
+        self.begin(nodes=3, partitions=64, feed_hours=1)
         for node, ahead_ms in (("eu-2", 100), ("eu-3", 200)):
             shift = Path(self.cluster.root, node + ".shift")
             shift.write_bytes(struct.pack("qq", 0, ahead_ms * 1_000_000))
