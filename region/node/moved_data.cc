@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "region/core/operations/piece_times.h"
 #include "region/core/operations/replies.h"
+#include "region/core/replica/streamed_moves.h"
 #include "region/core/replica/transaction_record.h"
 #include "region/request/request_backup.h"
 #include "region/request/versioned.h"
@@ -59,6 +60,11 @@ region::Response describe_repair(const region::Node& node, region::KeptRepair re
     return region::rejected(Errc::unavailable, "this node still settles the updates of the given-up region");
   for (const auto& [id, partition] : node.partitions()) {
     if (raw(id) >= repair.clocks_before.size() || partition->unordered().empty()) continue;
+    if (region::may_have_overtaken_values(partition->moved_keys_for_sync()) &&
+        !canary("overtaken_value_supersedes_copies")) {
+      repair.clocks_before[raw(id)].clear();
+      continue;
+    }
     crdt::DotSet later = partition->data().clock();
     later.subtract(partition->unordered());
     repair.clocks_before[raw(id)].join(later);

@@ -139,8 +139,8 @@ class UnfinishedRepair(ClusterTest):
     """An outage overflows the backlog, so the other region needs syncs. The origin is destroyed as soon as some
     removals have arrived."""
 
-    def begin(self) -> None:
-        self.cluster = self.enterContext(Cluster("eu,us", nodes=1, partitions=64, wan_delay="200ms",
+    def begin(self, regions: str = "eu,us") -> None:
+        self.cluster = self.enterContext(Cluster(regions, nodes=1, partitions=64, wan_delay="200ms",
                                                  outbox_bytes_max=1 << 20, memtable_bytes=4 << 20))
         self.origin, self.survivor = (self.connect(node) for node in ("eu-1", "us-1"))
         self.cluster.program = os.path.abspath(self.cluster.program)
@@ -151,7 +151,8 @@ class UnfinishedRepair(ClusterTest):
 
     def cut_when_replicated(self) -> None:
         wait_until("both regions have all data", lambda: self.cluster.metrics("eu-1")["atoll_outbox_entries"] == 0)
-        self.cluster.cut("eu", "us")
+        for region in self.cluster.regions[1:]:
+            self.cluster.cut("eu", region)
 
     def overflow_backlog(self) -> None:
         for number in range(600):
@@ -263,6 +264,30 @@ class UnfinishedRepair(ClusterTest):
         for name in overwritten:
             self.assertEqual(insist(self.survivor, "GET", name), b"new")
             self.assertIn(f'"old {name}"', saved)
+
+    def test_values_that_a_survivor_has_written_and_deleted_stay_deleted(self) -> None:
+        self.begin("eu,us,ap")
+        names = [f"report:{number}" for number in range(200)]
+        for name in names:
+            insist(self.origin, "SET", name, "old")
+        self.cut_when_replicated()
+        for name in names:
+            insist(self.origin, "RENAME", name, f"archive:{name}")
+        third = self.connect("ap-1")
+
+        def removed_everywhere() -> list[str]:
+            values = zip(names, insist(self.survivor, "MGET", *names), insist(third, "MGET", *names))
+            return [name for name, *both in values if both == [None, None]]
+
+        self.destroy_origin_when(lambda: len(removed_everywhere()) >= 10)
+        reused = removed_everywhere()
+        for value in (b"temporary", None):
+            for name in reused:
+                insist(self.survivor, *(("SET", name, value) if value else ("DEL", name)))
+            wait_until("the third region has the writes", lambda: set(insist(third, "MGET", *reused)) == {value})
+        self.assertIn("has not finished a repair", self.give_up_origin())
+        for client in (self.survivor, third):
+            self.assertNotIn(b"temporary", insist(client, "MGET", *reused))
 
     def test_a_complete_repair_leaves_no_copies(self) -> None:
         self.begin()

@@ -422,6 +422,39 @@ void region_lags_in_repair(uint64_t seed) {
   expect_recovered_job(s);
 }
 
+// The second region writes the job, which the origin then moves on twice. The third region gets the removal
+// from the first list before the job itself, and passes that removal on by a sync.
+void removal_overtakes_value(uint64_t seed) {
+  constexpr uint32_t kThird = 6;
+  WorldOptions options = MoveStage::move_options(seed, true, 3);
+  MoveStage s(options);
+  const auto join_third = [&s](uint32_t first, uint32_t end) {
+    for (uint32_t link = 3 * first; link < 3 * end; ++link) s.world.join(link / 3, kThird + link % 3);
+  };
+  s.push(s.lists[0], MoveStage::kSecondJob);
+  for (uint32_t link = 0; link < 3 * kThird; ++link) s.world.cut(link / 3, kThird + link % 3);
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  replace_disk(s, 0);
+  join_third(0, 1);
+  s.run_ms(30'000);
+  for (uint32_t machine = kThird; machine < kThird + 3; ++machine) s.world.cut(0, machine);
+  s.ask(MoveStage::kSurvivor, "RPUSH " + s.lists[0] + " " + MoveStage::kFirstJob);
+  s.run_ms(2'000);
+  cut_regions(s);
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  s.ask(0, "LMOVE " + s.lists[1] + " " + s.lists[2] + " RIGHT RIGHT");
+  replace_disk(s, 1);
+  join_third(1, 2);
+  s.run_ms(30'000);
+  join_third(0, 1);
+  s.run_ms(30'000);
+  s.destroy_origin();
+  join_third(MoveStage::kSurvivor, kThird);
+  s.give_up_origin();  // With some seeds, no sync is needed, and the job stays in the second list.
+  s.write_back_moved_data();
+  s.expect_job(MoveStage::kFirstJob);
+}
+
 // The move begins when a sync has been offered for the source's backlog, and before the sync is pulled.
 void move_follows_offer(uint64_t seed) {
   MoveStage s(seed);

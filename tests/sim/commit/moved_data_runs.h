@@ -19,6 +19,7 @@ void move_passes_repair(uint64_t seed);
 void inner_move_precedes_repair(uint64_t seed);
 void replica_lags_in_repair(uint64_t seed);
 void region_lags_in_repair(uint64_t seed);
+void removal_overtakes_value(uint64_t seed);
 void move_follows_offer(uint64_t seed);
 void moves_wait_in_circle(uint64_t seed);
 void destination_is_uncommitted(uint64_t seed);
