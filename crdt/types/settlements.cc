@@ -126,6 +126,10 @@ void remove_loser_of_item(const KeyState& key, const Conflict& loser, Delta& del
                               : loser.what == Hidden::value && &l != winner && l.value == loser.value;
     if (!is_loser) continue;
     remove_named(name, l, delta);
+    // The winner still has the value. Records of all members of a large copy would overflow the journal.
+    if (l.is_copied_sum && l.value == winner->value && l.until_ms <= winner->until_ms &&
+        l.field_until_ms <= winner->field_until_ms)
+      continue;
     if (Part record = record_part(delta.dot(), name, row, l); find_part(delta, record.name) == nullptr)
       delta.parts.push_back(std::move(record));
   }

@@ -238,6 +238,14 @@ for asked in questions:
         stores: list[Words] = [("ZUNIONSTORE", f"sum{size}", 1, size) for size in sizes]
         self.diverge(stores, stores)
         self.assertEqual(self.cluster.metrics("eu-1")["atoll_conflicts_open"], sum(sizes))
+        self.assertEqual(self.settle("resolve", "sum1100", "--equal")["resolved"], 1_100)
+        self.assertEqual(self.listed("--lost"), [])
+
+    def test_the_times_of_an_outage_select_losers_that_record_no_time(self) -> None:
+        self.diverge([("SADD", "k", "member")], [("SET", "k", "string")])
+        (outage,) = (one["outage"] for one in self.listed("--by", "outage")[0]["by"])
+        self.assertEqual(self.keys("--since", outage["since"], "--older", outage["until"]), ["k"])
+        self.assertEqual((self.keys("--since", outage["until"]), self.keys("--between", "eu", "eu")), ([], []))
 
     def test_a_preferred_field_keeps_its_own_ttl(self) -> None:
         def write(field: str, value: str, ttl: int) -> list[Words]:

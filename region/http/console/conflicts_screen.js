@@ -32,7 +32,9 @@ function groupConflicts(conflicts) {
   const groups = new Map();
   for (const conflict of conflicts) {
     const name = conflict.type === "pieces" ? 0 : conflict.field; // The lost parts of a string belong together.
-    const place = JSON.stringify([conflict.state !== "open", conflict.database, conflict.key, name]);
+    const row = conflict.type.split(" ")[0]; // A field and a member of a sorted set may have the same name.
+    const isOpen = conflict.state === "open";
+    const place = JSON.stringify([!isOpen, conflict.database, conflict.key, name, name ? row : ""]);
     groups.set(place, [...(groups.get(place) || []), conflict]);
   }
   return [...groups].sort(([a], [b]) => (a < b ? -1 : 1));

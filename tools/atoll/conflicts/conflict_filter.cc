@@ -35,12 +35,14 @@ bool ConflictFilter::matches(const topology::Revision& names, const region::Conf
   if (!field.empty() && (!entry.in_field || entry.field != field)) return false;
   if (!types.empty() && !std::ranges::contains(types, std::string_view(kind_of(entry)))) return false;
   if (equal && !has_equal_values(entry)) return false;
-  // Increments and the members of sets record no time.
-  if (entry.wall_ms > 0 && entry.wall_ms < since_ms.value_or(0)) return false;
-  if (before_ms && (entry.wall_ms == 0 || entry.wall_ms >= *before_ms)) return false;
+  // Increments and the members of sets record no time, so an open conflict takes that of its winning value.
+  const uint64_t written_ms = entry.wall_ms == 0 && !entry.lost ? entry.shown_ms : entry.wall_ms;
+  if (written_ms > 0 && written_ms < since_ms.value_or(0)) return false;
+  if (before_ms && (written_ms == 0 || written_ms >= *before_ms)) return false;
   if (!from.empty() && !is_from_region(names, entry, from)) return false;
   if (between.empty()) return true;
   const std::set<std::string> regions = regions_of(names, entry);
+  if (between.front() == between.back() && regions.size() > 1) return false;
   return std::ranges::all_of(between, [&](const std::string& name) { return regions.contains(name); });
 }
 
