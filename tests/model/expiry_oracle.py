@@ -317,7 +317,7 @@ class Oracle:
         return replace(op, kills=kills, hidden={**op.hidden, **{d: s.deadlines[d] for d in hidden}})
 
     def like_winner(self, s: State) -> Dots:
-        """The siblings that have the value of the winning string or field need no journal record, whatever their TTLs."""
+        """The siblings that equal the winning string or field need no journal record, whatever their TTLs are."""
         values = {self.ops[d].arg for d in self.of(s.shown, *SETS, "hset")}
         return frozenset(d for d in self.of(s.fresh, *SETS, "hset") if self.ops[d].arg in values)
 

@@ -154,14 +154,14 @@ class UnfinishedRepair(ClusterTest):
         for region in self.cluster.regions[1:]:
             self.cluster.cut("eu", region)
 
-    def overflow_backlog(self) -> None:
+    def overflow_backlog(self, writer: Client) -> None:
         for number in range(600):
-            insist(self.origin, "SET", f"noise:{number}", os.urandom(100_000))
+            insist(writer, "SET", f"noise:{number}", os.urandom(100_000))
 
-    def destroy_origin_when(self, has_lost_data: Callable[[], bool]) -> None:
-        self.overflow_backlog()
+    def destroy_origin_when(self, has_lost_data: Callable[[], bool], *healed_link: str) -> None:
+        self.overflow_backlog(self.origin)
         pid = self.cluster.processes()["eu-1"]["pid"]
-        self.cluster.heal()
+        self.cluster.heal(*healed_link)
         wait_until("the repair has removed moved data", has_lost_data)
         os.kill(pid, signal.SIGKILL)
 
@@ -275,19 +275,24 @@ class UnfinishedRepair(ClusterTest):
             insist(self.origin, "RENAME", name, f"archive:{name}")
         third = self.connect("ap-1")
 
-        def removed_everywhere() -> list[str]:
-            values = zip(names, insist(self.survivor, "MGET", *names), insist(third, "MGET", *names))
-            return [name for name, *both in values if both == [None, None]]
+        def removed() -> list[str]:
+            return [name for name, value in zip(names, insist(third, "MGET", *names)) if value is None]
 
-        self.destroy_origin_when(lambda: len(removed_everywhere()) >= 10)
-        reused = removed_everywhere()
-        for value in (b"temporary", None):
-            for name in reused:
-                insist(self.survivor, *(("SET", name, value) if value else ("DEL", name)))
-            wait_until("the third region has the writes", lambda: set(insist(third, "MGET", *reused)) == {value})
+        # Only the third region gets syncs from the origin.
+        self.cluster.cut("us", "ap")
+        self.destroy_origin_when(lambda: len(removed()) >= 10, "eu", "ap")
+        reused = removed()
+        for name in reused:
+            insist(third, "SET", name, "temporary")
+        self.cluster.heal("us", "ap")
+        wait_until("the values have arrived", lambda: set(insist(self.survivor, "MGET", *reused)) == {b"temporary"})
+        # The deletes reach the second region by syncs, which pass the origin's moves on.
+        self.cluster.cut("us", "ap")
+        insist(third, "DEL", *reused)
+        self.overflow_backlog(third)
+        self.cluster.heal("us", "ap")
         self.assertIn("has not finished a repair", self.give_up_origin())
-        for client in (self.survivor, third):
-            self.assertNotIn(b"temporary", insist(client, "MGET", *reused))
+        self.assertNotIn(b"temporary", insist(self.survivor, "MGET", *reused))
 
     def test_a_complete_repair_leaves_no_copies(self) -> None:
         self.begin()
@@ -295,7 +300,7 @@ class UnfinishedRepair(ClusterTest):
         self.cut_when_replicated()
         for _ in range(50):
             move(self.origin)
-        self.overflow_backlog()
+        self.overflow_backlog(self.origin)
 
         def kept() -> bool:
             status = json.loads(self.cluster.run("status", "--json", "-t", self.cluster.topology, check=False).stdout)
