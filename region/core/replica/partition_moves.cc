@@ -65,16 +65,10 @@ void Partition::take_moved_keys(const std::vector<MovedKey>& keys) {
   const auto is_new = [this](const MovedKey& key) { return !data_.clock().contains(key.dot); };
   const bool has_leaving_move = std::ranges::any_of(
       keys, [&](const MovedKey& key) { return key.kind == MovedKey::Kind::across && is_new(key); });
-  const bool has_overtaken_values = may_have_overtaken_values(moved_keys());
-  for (const MovedKey& key : keys) {
-    const RegionId origin = node_.region_of(key.dot.actor.node);
-    if (!is_new(key) || (key.kind == MovedKey::Kind::within && !has_leaving_move && origin != node_.region))
-      continue;
-    add_moved_key(key);
-    // The key may have replaced the only sign of such values, so the repair must not record this clock.
-    if (has_overtaken_values && origin != node_.region)
-      held_.rows.kept().note_sync(origin, id, SyncPath::passed_on, {});
-  }
+  for (const MovedKey& key : keys)
+    if (is_new(key) && (key.kind != MovedKey::Kind::within || has_leaving_move ||
+                        node_.region_of(key.dot.actor.node) == node_.region))
+      add_moved_key(key);
 }
 
 // The survivors complete the transactions of a gone region without prerequisites, and a sync may have brought
@@ -103,6 +97,7 @@ void Partition::note_move(const crdt::Delta& delta, BytesView update, crdt::Hlc 
       continue;
     }
     add_moved_key({hash, delta.dot(), 0, passed_on});
+    add_moved_key({kHashOfUnorderedRemoval, delta.dot(), 0, passed_on});
     kept.watch(id, hash, origin);
   }
 }

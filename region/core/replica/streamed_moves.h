@@ -9,9 +9,15 @@
 
 namespace atolldb::region {
 
-// Returns whether a stream has brought an unordered removal of one of the keys. Only such keys have no time.
+// An entry with this hash records such a removal. The entry of the moved key itself would not do, because a
+// later move of that key replaces it.
+inline constexpr uint64_t kHashOfUnorderedRemoval = 1;
+
+// A full list has one entry for all further keys, which may stand for that record.
 inline bool may_have_overtaken_values(const std::vector<MovedKey>& keys) {
-  return std::ranges::contains(keys, uint64_t{0}, &MovedKey::at_ms);
+  return std::ranges::any_of(keys, [](const MovedKey& key) {
+    return key.hash == kHashOfUnorderedRemoval || key.hash == MovedKey::kAnyHash;
+  });
 }
 
 }  // namespace atolldb::region
