@@ -21,6 +21,7 @@ class Program(threading.Thread):
     """Takes step after step on one key, at the nodes of one region in turn. `errors` collects what must not happen."""
 
     PAUSE = 0.02  # between two steps, in seconds
+    EXPECTED_ERRORS = WHILE_NODES_DIE
 
     def __init__(self, ports, key):
         super().__init__(daemon=True)
@@ -57,7 +58,7 @@ class Program(threading.Thread):
         errors = [str(one) for one in replies if isinstance(one, Error) and not str(one).startswith("COUNTED")]
         self.done += not errors
         self.unsure += any(not error.startswith(NOT_RUN) for error in errors)
-        self.errors.update(error for error in errors if not error.startswith(WHILE_NODES_DIE))
+        self.errors.update(error for error in errors if not error.startswith(self.EXPECTED_ERRORS))
         return None if errors else replies
 
     def progress(self):
@@ -173,6 +174,12 @@ class Transferring(Program):
         for count in (-int(client.call("GET", self.payer)), int(client.call("GET", self.payee))):
             test.assertTrue(self.done <= count <= self.done + self.unsure, (self.key, self.done, count, self.unsure))
         test.assertEqual(client.call("SUNION", self.left, self.right), [b"member"], self.key)
+
+
+class TransferringInTurn(Transferring):
+    """Release 0.6 itself returns this further error if a coordinator is killed between two groups' commits."""
+
+    EXPECTED_ERRORS = (*WHILE_NODES_DIE, "BUSY the command has lost its hold on one of its keys")
 
 
 class Expiring(Program):

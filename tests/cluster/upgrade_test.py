@@ -18,7 +18,8 @@ from resp_client import Client, Error
 from string_oracle import KEY, Kind, append, increment, set_bit, set_range
 from string_pairs_test import all_races, run_races
 from string_races import await_cleanup, await_newest_format, await_second_region, losing_values, stored_pieces
-from upgrade_programs import Counting, Expiring, Program, Queueing, Ranking, Streaming, Transferring, await_progress
+from upgrade_programs import (Counting, Expiring, Program, Queueing, Ranking, Streaming, Transferring,
+                              TransferringInTurn, await_progress)
 
 RELEASE, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6 = "4c28141", "6e10b7d8", "223cec8c", "ed3acfc3"
 RELEASE_0_7 = "169c5052"
@@ -292,8 +293,9 @@ class From06(Upgrade, ClusterTest):
         self.assertIn("version 0.6.0 reads formats up to 15: install version", process.communicate(timeout=60)[1])
 
     def programs_in(self, region: str, ports: list[int]) -> list[Program]:
+        transferring = TransferringInTurn if self.format < 16 else Transferring
         return [*super().programs_in(region, ports), *programs_of_0_4(region, ports),
-                Streaming(ports, region + ":events"), Transferring(ports, region + ":bank")]
+                Streaming(ports, region + ":events"), transferring(ports, region + ":bank")]
 
 
 class StretchedFrom06(From06):
