@@ -65,13 +65,6 @@ Reply<std::vector<Conflict>> Caller::conflict(BytesView id) {
   return wrong;
 }
 
-std::vector<Reply<Got>> Caller::mget(const std::vector<Bytes>& keys) {
-  std::vector<Call<Got>> calls;
-  calls.reserve(keys.size());
-  for (const Bytes& key : keys) calls.push_back(calls::get(key));
-  return run_all(std::move(calls));
-}
-
 std::vector<Reply<Unit>> Caller::mset(const calls::Fields& values) {
   std::vector<Call<Unit>> calls;
   calls.reserve(values.size());

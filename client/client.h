@@ -78,9 +78,6 @@ class Client final : public Caller {
   region::Response call(region::Request&& request, const Target& target);
   region::Response call(region::Request&& request);
 
-  // Works like mget(), and is much cheaper for many keys, but does not count the siblings.
-  std::vector<Reply<std::optional<Bytes>>> get_values(const std::vector<Bytes>& keys);
-
   RegionId region() const;       // the home region when the client was opened
   uint64_t retries() const;      // attempts beyond the first of each request
   uint64_t hedges() const;       // the retries that were hedged reads

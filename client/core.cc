@@ -246,7 +246,7 @@ void Core::enqueue(Instant now, uint32_t index, uint32_t link) {
   slot.attempt_due = now + config_.attempt_timeout + site_distance(*topology_) * 4;
   const auto delay = hedges_.delay(slot.region);
   slot.may_hedge = delay && config_.hedge_reads && slot.tries == 0 && !slot.target.node && !slot.question &&
-                   region::reads_key(slot.request.op);
+                   is_hedged(slot.request.op);
   arm(index, slot.may_hedge ? std::min(slot.attempt_due, now + *delay) : slot.attempt_due);
   if (links_[link].state == LinkState::closed) open(now, link);
   mark_ready(link);
@@ -426,7 +426,7 @@ void Core::begin_attempt(Instant now, uint32_t index) {
     ++retries_;
     ++counted.retries;
   }
-  if (slot.tries == 1 && region::reads_key(request.op)) {
+  if (slot.tries == 1 && is_hedged(request.op)) {
     slot.started = now;
     hedges_.earn();
   }

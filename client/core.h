@@ -59,6 +59,8 @@ inline constexpr uint32_t kSlotsMax = 1u << kSlotBits;
 // A pop with this value follows a wake-up, and leaves with Request::passes_holds.
 inline constexpr BytesView kPopIsWoken = "woken";
 
+inline bool is_hedged(region::Op op) { return region::reads_key(op) || op == region::Op::get_many; }
+
 struct CoreConfig {
   // These regions are preferred in this order, and the first one is the home region. If the list is empty,
   // set_round_trips() chooses the home region.

@@ -94,7 +94,7 @@ void Core::go_around(Instant now, uint32_t index) {
 // ---- slow reads
 
 void Core::measure(Instant now, const Slot& slot) {
-  if (region::reads_key(slot.request.op) && !slot.question) hedges_.record(slot.region, now - slot.started);
+  if (is_hedged(slot.request.op) && !slot.question) hedges_.record(slot.region, now - slot.started);
 }
 
 // Whichever of the two attempts is answered first completes the read.

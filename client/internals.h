@@ -18,6 +18,11 @@ struct Internals {
   static uint8_t database_of(const Client& client) { return client.database_; }
   static bool reads_stale(const Client& client) { return client.local_ || client.quorum_.r == 1; }
   static void check_may_wait(const Client& client) { client.check_may_wait(); }
+  static Loop& loop_of(const Client& client) { return *client.loop_; }
+  // A shared read always has the topology's quorum.
+  static bool has_default_reads(const Client& client) {
+    return !client.local_ && client.quorum_.r == 0 && client.quorum_.w == 0;
+  }
   static Client& client_of(Session& session) { return session.client_; }
 };
 

@@ -9,6 +9,7 @@
 // - A caller runs only the callbacks of blocking calls. It hands any other work back to the client's thread.
 
 #include <atomic>
+#include <chrono>
 #include <condition_variable>
 #include <functional>
 #include <future>
@@ -52,8 +53,8 @@ class Loop final : private Links::Handler {
   uint64_t retries() const { return retries_.load(std::memory_order_relaxed); }
   uint64_t hedges() const { return hedges_.load(std::memory_order_relaxed); }
 
-  // A node has refused Op::get_many, which needs the right to read every key.
-  std::atomic<bool> refuses_shared_reads{false};
+  // Before this time, mget() sends a request for each key.
+  std::atomic<std::chrono::steady_clock::time_point> shares_reads_from;
 
  private:
   struct Submission {

@@ -63,7 +63,10 @@ uint64_t entropy() {
 }
 
 Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
-  node::EngineConfig config{daemon.self->number, entropy(), {}, options.version};
+  node::EngineConfig config;
+  config.self = daemon.self->number;
+  config.seed = entropy();
+  config.version = options.version;
   config.host.awaits_file = options.joins;
   config.host.boot_id = read_boot_id();
   config.host.suspended_time = [] {

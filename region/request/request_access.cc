@@ -6,6 +6,7 @@
 #include "crdt/encoding/wire.h"
 #include "crdt/rows/row_key.h"
 #include "region/request/file_vote.h"
+#include "region/request/findings.h"
 #include "region/request/hot_report.h"
 #include "region/request/refusals.h"
 #include "region/request/request_conflict.h"
@@ -41,6 +42,17 @@ bool covers(const std::vector<KeyPattern>& patterns, BytesView prefix) {
 }
 
 bool all(const std::vector<KeyPattern>& patterns) { return covers(patterns, {}); }
+
+// A shared read needs no right to every key if the user may read each of its keys.
+bool may_read_listed_keys(const Access& access, Who who, const Request& request) {
+  if (request.op != Op::get_many || !access.knows(who)) return false;
+  crdt::Reader keys(request.value);
+  for (size_t count = 0; !keys.at_end(); ++count) {
+    const KeyView key(keys.bin(), request.key.database());
+    if (!keys.ok() || count == kSharedKeysMax || !access.may(who, Need::read, key)) return false;
+  }
+  return true;
+}
 
 // Returns the right that an operation on one key needs. The cluster's own keys have special rules.
 Need of_key(const Request& request, Need need) {
@@ -282,7 +294,7 @@ Result<Admitted> Access::admit(Who who, Request& request) const {
       return {Errc::forbidden, "this key is a former node's, which may only ask for the topology file"};
     if (who == kOtherNode) arg::Redacted::set(request, true);
     const KeyView key = *need == Need::prefix_read ? KeyView(request.value) : KeyView(request.key);
-    if (who != kOtherNode && !may(who, *need, key))
+    if (who != kOtherNode && !may(who, *need, key) && !may_read_listed_keys(*this, who, request))
       return {Errc::forbidden, why_not(knows(who) ? *need : Need::user)};
     if (uses_group(request) && who != kNodeItself) {
       for (const DeclaredKey& declared : declared_keys_of(request))

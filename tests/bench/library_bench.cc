@@ -25,7 +25,6 @@ struct Load {
   const char* name;
   bool writes;
   int threads, batch;
-  bool shares_reads = false;
 };
 struct Cost {
   double rate = 0, cpu_us = 0, switches = 0;
@@ -78,8 +77,7 @@ Worker library_worker(client::Client& client, const Load& load) {
     };
     if (load.batch == 1)
       return load.writes ? client.set(keys[0], bench_value()).done() : client.get(keys[0]).done();
-    if (!load.writes)
-      return load.shares_reads ? are_done(client.get_values(keys)) : are_done(client.mget(keys));
+    if (!load.writes) return are_done(client.mget(keys));
     client::calls::Fields values;
     for (const Bytes& key : keys) values.emplace_back(key, bench_value());
     return are_done(client.mset(values));
@@ -113,9 +111,8 @@ int compare(const std::string& topology_file, int requests) {
   std::printf("%-28s %24s %24s %24s\n", "library; hiredis", "requests/s", "CPU us/request",
               "switches/request");
   for (const Load& load : {Load{"GET, 1 thread", false, 1, 1}, Load{"GET, 16 threads", false, 16, 1},
-                           Load{"GET, batches of 64, mget", false, 1, 64},
-                           Load{"GET, batches of 64, shared", false, 1, 64, true},
-                           Load{"SET, 16 threads", true, 16, 1}, Load{"SET, batches of 64", true, 1, 64}}) {
+                           Load{"GET, batches of 64", false, 1, 64}, Load{"SET, 16 threads", true, 16, 1},
+                           Load{"SET, batches of 64", true, 1, 64}}) {
     const Cost own = measure(load, requests, [&](int) { return library_worker(**client, load); });
     const Cost other = measure(load, requests, [&](int thread) {
       return hiredis_worker(topology->find(nodes[static_cast<size_t>(thread) % nodes.size()])->resp, load);

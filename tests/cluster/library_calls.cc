@@ -276,18 +276,24 @@ void use_feed(Client& client) {
 }
 
 // The nodes decline the large value, and the key of another type.
-void use_shared_reads(Client& client) {
+void use_shared_reads(Client& client, bool are_nodes_older = false) {
   calls::Fields values{{"large", Bytes(5000, 'x')}};
   for (int i = 0; i < 2100; ++i) values.emplace_back("shared:" + std::to_string(i), std::to_string(i));
   for (const auto& reply : client.mset(values)) done(reply);
   Words keys{"set", "absent"};
   for (const auto& [key, value] : values) keys.push_back(key);
   const uint64_t before = attempts_of(client);
-  const auto replies = client.get_values(keys);
-  check(attempts_of(client) - before < keys.size(), "no read was shared");
+  const auto replies = client.mget(keys);
+  check((attempts_of(client) - before < keys.size()) != are_nodes_older, "of the number of requests");
   rejects(replies[0], Errc::wrong_type, "");
-  check(!done(replies[1]));
-  for (size_t i = 0; i < values.size(); ++i) check(done(replies[i + 2]) == values[i].second);
+  check(!done(replies[1]).value);
+  for (size_t i = 0; i < values.size(); ++i) check(done(replies[i + 2]).value == values[i].second);
+}
+
+// Two regions have written the key `both` concurrently.
+void count_siblings(Client& client) {
+  const auto replies = client.mget({"one", "both", "absent", "one"});
+  check(done(replies[0]).hidden == 0 && done(replies[1]).hidden == 1 && done(replies[3]).value == "1");
 }
 
 void use_all(Client& client) {
@@ -319,15 +325,18 @@ void use_rights(Client& client) {
   sneaky.add(calls::set("own:{t}", "1"));
   sneaky.add(calls::redis({"GET", "secret:{t}"}));
   rejects(sneaky.commit(), Errc::forbidden, "");
-  const auto values = client.get_values({"own:{t}", "secret"});
-  check(!done(values[0]));
+  const uint64_t before = attempts_of(client);
+  for (const auto& reply : client.mget(Words(100, "seen:absent"))) check(!done(reply).value);
+  check(attempts_of(client) - before < 100, "no read was shared");
+  const auto values = client.mget({"own:{t}", "secret", "own:a", "seen:a"});
+  check(!done(values[0]).value);
   rejects(values[1], Errc::forbidden, "");
 }
 
 void use_older_nodes(Client& client) {
   use_conditions_and_scripts(client);
   use_scans_and_streams(client);
-  use_shared_reads(client);
+  use_shared_reads(client, true);
   Transaction one(client);
   done(one.watch("n"));
   const auto sum = one.add(calls::add("n", 1));
@@ -351,8 +360,11 @@ void await_gap(Client& client) {
 
 int main(int argc, char** argv) {
   using namespace atolldb::client;
-  const std::map<std::string, void (*)(Client&)> parts{
-      {"all", use_all}, {"rights", use_rights}, {"older", use_older_nodes}, {"gap", await_gap}};
+  const std::map<std::string, void (*)(Client&)> parts{{"all", use_all},
+                                                       {"rights", use_rights},
+                                                       {"older", use_older_nodes},
+                                                       {"gap", await_gap},
+                                                       {"siblings", count_siblings}};
   if (argc < 3 || !parts.contains(argv[1])) return 2;
   // A whole database would be one group, so the test's topology has none.
   const Options options{

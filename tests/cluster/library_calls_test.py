@@ -49,6 +49,17 @@ class Calls(LibraryTest):
             cluster.start("eu")
             self.passes("rights", cluster, key)
 
+    def test_mget_counts_siblings(self) -> None:
+        with Cluster(regions="eu,us", nodes=1, partitions=4) as cluster:
+            cluster.cut("eu", "us")
+            for node, pairs in ("eu-1", ("both", "eu", "one", 1)), ("us-1", ("both", "us")):
+                with Client(cluster.port(node)) as client:
+                    client.call("SELECT", 2)
+                    self.assertEqual(client.call("MSET", *pairs), "OK")
+            cluster.heal()
+            cluster.atoll("digest", "--wait", "60")
+            self.passes("siblings", cluster)
+
     def test_a_subscription_reports_that_another_region_is_cut_off(self) -> None:
         with Cluster(regions="eu,us", nodes=1, partitions=4) as cluster:
             cluster.atoll("digest", "--wait", "60")

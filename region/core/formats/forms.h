@@ -97,6 +97,7 @@ enum class Feature : uint8_t {
   cluster_backups = 17,     // The cluster runs and watches its backups (rule 120).
   wide_updates = 17,        // The groups of a partition take part in a commit together (rule 108).
   copied_item_sums = 17,    // A copied number in a field or score has the mark of `copied_sums`.
+  shared_reads_without_siblings = 17,  // A shared read declines a key with siblings (rule 66).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

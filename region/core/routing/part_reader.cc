@@ -12,8 +12,9 @@ namespace {
 // A round asks only R-1 replicas. If one of them is silent, ordinary reads go on to ask the others (rule 9).
 constexpr Duration kRoundAwaitedFor = Duration::millis(100);
 
+// A finding has no room for the number of siblings, which the C++ library reports.
 Finding finding_of(const Response& response) {
-  if (response.outcome != Outcome::done) return {};
+  if (response.outcome != Outcome::done || response.hidden > 0) return {};
   return {response.found ? Finding::Kind::value : Finding::Kind::absent, response.value};
 }
 }  // namespace

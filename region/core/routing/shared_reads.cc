@@ -13,6 +13,11 @@ namespace {
 constexpr Duration kPartAwaitedFor = Duration::millis(250);
 constexpr size_t kUsualParts = 4, kUsualSharedKeys = 16;
 constexpr size_t kGuessedFindingBytesMax = 16U << 10;
+
+// The flag `found` promises that no finding hides siblings. Older nodes do not decline such keys.
+Response response_without_findings(const NodeState& node) {
+  return {.found = node.compatibility.allows(Feature::shared_reads_without_siblings)};
+}
 }  // namespace
 
 SharedReads::SharedReads(const NodeState& node, Work& work, const HeldPartitions& partitions,
@@ -33,6 +38,7 @@ void SharedReads::begin(const ReplyTo& to, Request&& request, size_t room, HotKe
   const bool is_weak = has_weak_quorums(node_, request) && way_of(node_, request) == Way::one_replica;
   auto owner = std::make_unique<Read>(Read{to, std::move(request.value), request.key.database(), &hot});
   Read& read = *owner;
+  read.is_weak = is_weak;
   if (!try_split(read, is_weak))
     return reject(node_, work_, to, Errc::invalid,
                   "expected a list of at most " + std::to_string(kSharedKeysMax) + " keys of at most " +
@@ -40,9 +46,11 @@ void SharedReads::begin(const ReplyTo& to, Request&& request, size_t room, HotKe
   if (read.members.size() > room || request.r > 1 || !request.seen.empty() || !reader_.serves() ||
       awaits_protection(node_) || !node_.compatibility.allows(Feature::shared_reads) ||
       std::ranges::none_of(read.parts, &Part::is_awaited))
-    return respond(node_, work_, to, {});
+    return respond(node_, work_, to, response_without_findings(node_));
 
-  read.deadline = node_.now.monotonic + kPartAwaitedFor + node_.peers.distance() * 2;
+  // The findings of the other nodes have to reach the client before its timeout.
+  read.deadline = node_.now.monotonic + std::min(kPartAwaitedFor + node_.peers.distance() * 2,
+                                                 Duration::millis(request.deadline_ms / 2));
   read.to.trace = {.arrived = node_.now.monotonic, .cause = slow::Cause::replica};
   keys_in_flight_ += read.members.size();
   const uint64_t token = ++last_token_;
@@ -155,7 +163,10 @@ void SharedReads::on_answer(NodeNumber from, const KeysRead& answer) {
 void SharedReads::finish(uint64_t token, NodeNumber last) {
   const std::unique_ptr<Read> read = reads_.take(token);
   keys_in_flight_ -= read->members.size();
-  Response response{.node = last, .seen = read->seen};
+  Response response = response_without_findings(node_);
+  response.node = last;
+  response.seen = read->seen;
+  response.stale = read->is_weak;
   response.value.reserve(read->findings.size());
   for (const Member& member : read->members) {
     Part& part = read->parts[member.part];

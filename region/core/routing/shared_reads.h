@@ -57,6 +57,7 @@ class SharedReads {
     std::vector<Member> members = {};
     Bytes findings = {};
     uint64_t seen = 0;
+    bool is_weak = false;
   };
 
   bool try_split(Read& read, bool from_own_replica);

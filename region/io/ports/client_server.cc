@@ -201,12 +201,18 @@ bool ClientServer::refuse_if_late(Instant now, Duration waited, uint32_t number,
   return true;
 }
 
-// Applies the user's limits. Returns false if the request was rejected as busy.
+// Applies the user's limits. Returns false if the request has been answered.
 bool ClientServer::admit(Instant now, uint32_t number, Who who, const Request& request) {
   if (has_trait(request.op, op_table::kFreeOfLimits)) return true;
   Client& client = clients_[number];
   const auto& allowance = access_->allowance_of(who);
   client.allowance = allowance && allowance->has_limits() ? allowance : nullptr;
+  // A shared read would count as one request. Without findings, the library reads each key by itself.
+  if (client.allowance && request.op == Op::get_many) {
+    ++stats_.requests;
+    queue(number, Response{.correlation = request.correlation, .node = node_.number});
+    return false;
+  }
   std::optional<Limit> reached;
   if (const auto seat = client.peer->seat.lock(); seat && !seat->take(allowance))
     reached = Limit::connections;
