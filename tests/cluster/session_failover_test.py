@@ -1,12 +1,28 @@
 #!/usr/bin/env python3
 """A session goes on in another region unless it has seen a write that is missing there (G8, rule 110)."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, ClusterTest, main, wait_until
 from resp_client import Client, Error
 
 GET_BOTH = "return {redis.call('GET', KEYS[1]), redis.call('GET', ARGV[1])}"
+HANDOVER_SECONDS = 4  # A node that has started late gets its partitions after 3 s (rule 20).
+
+
+def await_last_handover(cluster):
+    """All keys of a partition count as changed when it gets a new coordinator."""
+    shares, since = None, 0.0
+
+    def are_shares_stable():
+        nonlocal shares, since
+        present = [cluster.metrics(node)["atoll_partitions_coordinated"] for node in cluster.names("eu")]
+        if present != shares or 0 in present:
+            shares, since = present, time.monotonic()
+        return time.monotonic() - since > HANDOVER_SECONDS
+
+    wait_until("the coordinators stay the same", are_shares_stable)
 
 
 def reads_of(age):
@@ -51,6 +67,7 @@ class Failover(ClusterTest):
                     self.change(cluster, age, 1)
                 self.token_after(cluster, "eu-1", [("SET", "new:deleted", 1), ("SELECT", 3), ("SET", "flushed", 1)])
                 cluster.atoll("digest", "--wait", "60")
+                await_last_handover(cluster)
                 for node in cluster.names("eu") * 3:  # A follower learns from its first read which keys are old.
                     for commands in reads_of("old"):
                         self.token_after(cluster, node, commands)
