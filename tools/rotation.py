@@ -14,7 +14,7 @@ ROOT = Path(__file__).resolve().parents[1]
 TABLE = "tests/rotated_tests.txt"
 SHARED_SCRIPTS = "tests/cluster"  # The scripts of other folders import modules from here, too.
 DAYS_OF_CYCLE = 3
-RECENT_SECONDS = 12 * 3600
+RECENT_SECONDS = 4 * 3600
 IMPORT = re.compile(r"^(?:from|import) (\w+)", re.M)
 
 
