@@ -6,7 +6,6 @@
 #include "crdt/base/canary.h"
 #include "region/core/operations/piece_times.h"
 #include "region/core/operations/replies.h"
-#include "region/core/replica/streamed_moves.h"
 #include "region/core/replica/transaction_record.h"
 #include "region/request/request_backup.h"
 #include "region/request/versioned.h"
@@ -51,6 +50,23 @@ const region::KeptRepair* find_due_repair(const region::NodeState& state, BytesV
   return nullptr;
 }
 
+region::PresentMoves present_moves_of(const region::NodeState& state, const region::Partition& partition,
+                                      RegionId origin) {
+  region::PresentMoves present{.clock = partition.data().clock()};
+  if (canary("lagging_node_supersedes_copies")) return present;
+  for (const region::MovedKey& key : partition.moved_keys_for_sync())
+    if (state.region_of(key.dot.actor.node) == origin && present.clock.contains(key.dot))
+      present.moves.insert(key.dot);
+  return present;
+}
+
+// A removal makes no copy of a value that has not arrived yet, or whose row is damaged or missing.
+bool may_lack_copies(const region::NodeState& state, const region::Partition& partition) {
+  const auto is_own_leaf = [&partition](const auto& leaf) { return leaf.first.first == partition.id; };
+  return (partition.may_have_overtaken_values() && !canary("overtaken_value_supersedes_copies")) ||
+         state.held.damaged.contains(partition.id) || std::ranges::any_of(state.held.missing, is_own_leaf);
+}
+
 // The node has also seen the values that have arrived in order since the repair's first sync.
 region::Response describe_repair(const region::Node& node, region::KeptRepair repair) {
   const region::NodeState& state = node.state();
@@ -58,13 +74,15 @@ region::Response describe_repair(const region::Node& node, region::KeptRepair re
   if (!is_gone(state, repair.origin) || state.held.rows.kept().is_watching() ||
       std::ranges::any_of(node.partitions(), has_records))
     return region::rejected(Errc::unavailable, "this node still settles the updates of the given-up region");
+  repair.present.resize(state.topology.placement.partitions);
   for (const auto& [id, partition] : node.partitions()) {
-    if (raw(id) >= repair.clocks_before.size() || partition->unordered().empty()) continue;
-    if (region::may_have_overtaken_values(partition->moved_keys_for_sync()) &&
-        !canary("overtaken_value_supersedes_copies")) {
+    repair.present[raw(id)] = present_moves_of(state, *partition, repair.origin);
+    if (raw(id) >= repair.clocks_before.size()) continue;
+    if (may_lack_copies(state, *partition)) {
       repair.clocks_before[raw(id)].clear();
       continue;
     }
+    if (partition->unordered().empty()) continue;
     crdt::DotSet later = partition->data().clock();
     later.subtract(partition->unordered());
     repair.clocks_before[raw(id)].join(later);

@@ -16,6 +16,13 @@ namespace atolldb::region {
 // Says how a node has got a repair's sync of one partition. On disk and on the wire: never renumber.
 enum class SyncPath : char { none = 0, passed_on = 1, direct = 2 };
 
+// Tells whether a node's replica lags behind the others in the moves of the origin.
+struct PresentMoves {
+  crdt::DotSet clock;       // the replica's version vector
+  crdt::DotSet moves = {};  // the updates of the listed moves that the replica has applied
+  void fields(auto& io) { io(clock, moves); }
+};
+
 struct KeptRepair {
   static constexpr uint8_t kVersion = 1;
 
@@ -26,13 +33,15 @@ struct KeptRepair {
   Bytes paths = {};  // This has a SyncPath for each partition, and may end early.
   // These are the version vectors that the same partitions had before the repair's first sync.
   std::vector<crdt::DotSet> clocks_before = {};
+  std::vector<PresentMoves> present = {};  // A node adds these, by partition, when it describes the repair.
 
   SyncPath path_of(PartitionId partition) const {
     return raw(partition) < paths.size() ? static_cast<SyncPath>(paths[raw(partition)]) : SyncPath::none;
   }
   void fields(auto& io) {
     io(origin, number, latest_move_ms, has_rows, paths);
-    io.behind(!clocks_before.empty(), clocks_before);
+    io.behind(!clocks_before.empty() || !present.empty(), clocks_before);
+    io.behind(!present.empty(), present);
   }
 };
 
@@ -50,6 +59,15 @@ struct SupersededCopies {
   void fields(auto& io) { io(dots); }
 };
 
+// A lagging replica may still hold a moved value, and would make its copy only after the write-back.
+inline bool lags_in_moves(const KeptRepair& repair, size_t partition, std::span<const KeptRepair> of_nodes) {
+  const auto is_ahead = [&](const KeptRepair& other) {
+    return partition < other.present.size() &&
+           !repair.present[partition].clock.covers(other.present[partition].moves);
+  };
+  return partition >= repair.present.size() || std::ranges::any_of(of_nodes, is_ahead);
+}
+
 // A sync that a surviving node has passed on can also bring the deletes of the survivors' own clients. A node
 // that had seen a value before its sync from the origin knows better: it has a copy itself, unless a survivor
 // has deleted the value.
@@ -57,8 +75,9 @@ inline SupersededCopies superseded_copies(const KeptRepair& repair, std::span<co
   SupersededCopies out{std::vector<crdt::DotSet>(repair.paths.size())};
   for (const KeptRepair& other : of_nodes)
     for (uint16_t index = 0; index < std::min(other.clocks_before.size(), out.dots.size()); ++index)
-      if (const PartitionId partition{index};
-          repair.path_of(partition) == SyncPath::passed_on && other.path_of(partition) == SyncPath::direct)
+      if (const PartitionId partition{index}; repair.path_of(partition) == SyncPath::passed_on &&
+                                              other.path_of(partition) == SyncPath::direct &&
+                                              !lags_in_moves(other, index, of_nodes))
         out.dots[index].join(other.clocks_before[index]);
   return out;
 }

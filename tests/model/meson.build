@@ -65,7 +65,7 @@ test('model backup setting', python, args: [files('backup_setting_model.py')], s
 test('model read-ahead', python, args: [files('read_ahead_model.py')], suite: specifications)
 test('model syncs between regions', python, args: [files('sync_model.py')], suite: specifications, timeout: 120)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
-foreach name : ['commit', 'forwarded', 'moved_data', 'move_repair', 'cut', 'group', 'order', 'scheduler', 'entry', 'delegation', 'wait', 'staged_sync', 'resumed_sync', 'feed', 'notification', 'users', 'events']
+foreach name : ['commit', 'forwarded', 'moved_data', 'move_repair', 'superseded_copies', 'cut', 'group', 'order', 'scheduler', 'entry', 'delegation', 'wait', 'staged_sync', 'resumed_sync', 'feed', 'notification', 'users', 'events']
   test('model ' + name, python, args: [files(name + '_model.py')], suite: specifications, timeout: 120)
 endforeach
 foreach name : ['group', 'order']

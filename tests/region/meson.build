@@ -4,7 +4,7 @@ world_dep = declare_dependency(link_with: world_lib, dependencies: [sim_dep])
 
 # One program, so that what its files have in common is compiled a few times and not for each of them.
 region_tests = {
-  'parts of one node': ['inbox', 'move_pace', 'moves', 'node_disk', 'outgoing', 'recent_deltas', 'round_trips', 'site_rules', 'suspicion', 'time_keeper', 'upkeep', 'versions'],
+  'parts of one node': ['inbox', 'move_pace', 'moves', 'node_disk', 'outgoing', 'recent_deltas', 'round_trips', 'site_rules', 'superseded_copies', 'suspicion', 'time_keeper', 'upkeep', 'versions'],
   'cluster in one thread': ['any_request', 'cluster', 'cluster_reports', 'comparisons', 'databases', 'entered_deltas', 'exchanges', 'forms', 'keys', 'large_reads', 'long_keys', 'members', 'read_keys', 'seen_tokens', 'staged_chunks'],
   'maps and siblings in one thread': ['conflict_index', 'expiry', 'journal', 'journalled', 'maps', 'plain_arrivals'],
   'verdicts in one thread': ['conditional_writes', 'key_waits', 'outcomes', 'verdict', 'verdict_codec', 'verdict_logs', 'verdict_takeovers', 'verdicts'],

@@ -196,6 +196,10 @@ void Scrub::ask() {
   if (next == held_.missing.end()) return;
   auto& [leaf, missing] = *next;
   asked_for_ = leaf;
+  if (storage::Batch batch; node_.store.has_room()) {  // A restart would forget that the leaf is missing.
+    held_.rows.kept().forget_clocks(leaf.first, batch);
+    if (!batch.empty()) journal_.commit(std::move(batch));
+  }
   const auto partition = partitions_.find(leaf.first);
   if (partition != partitions_.end() &&
       is_exhausted(find_or_begin_search(leaf, *partition->second), leaf, *partition->second)) {
@@ -246,6 +250,7 @@ void Scrub::recount(const LeafName& leaf, Partition& partition) {
 void Scrub::end_search(const LeafName& leaf, Partition& partition) {
   storage::Batch batch;
   held_.rows.drain(batch);
+  held_.rows.kept().forget_clocks(partition.id, batch);
   partition.note_changed();
   partition.changes.note_repair(node_.data_time_ms());
   partition.conflicts.begin_again(crdt::Leaves().set(leaf.second), batch);

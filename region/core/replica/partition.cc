@@ -449,6 +449,7 @@ void Partition::erase_all(storage::Batch& batch) {
   remote.forget_watermarks();
   own_moves_ = inner_moves_ = foreign_moves_ = {};
   unordered_.clear();
+  held_.rows.kept().forget_clocks(id, batch);
   end_watches();
 }
 

@@ -316,6 +316,9 @@ class Partition {
   void end_watches();
   // Returns the updates that may have come by a sync together with a later removal of their data.
   const crdt::DotSet& unordered() const { return unordered_; }
+  // The removal of a move can arrive before the moved value, which a third region has written. The replica
+  // then has the value's dot, but has never had the value.
+  bool may_have_overtaken_values() const;
   void forget_moves_of(RegionId origin);
 
   // -- Checkpoints and recovery (partition_recovery.cc)

@@ -7,11 +7,14 @@
 #include "crdt/base/own_keys.h"
 #include "crdt/deltas/prerequisites.h"
 #include "region/core/replica/partition.h"
-#include "region/core/replica/streamed_moves.h"
 
 namespace atolldb::region {
 
 namespace {
+
+// An entry with this hash records an unordered removal. The entry of the moved key itself would not do,
+// because a later move of that key replaces it.
+constexpr uint64_t kHashOfUnorderedRemoval = 1;
 
 bool has_part_without_values(const crdt::SectionView& section) {
   return std::ranges::any_of(section.parts, [](const crdt::Part& part) {
@@ -137,6 +140,15 @@ void Partition::end_watches() {
     const BytesView begin(head.data(), head.size());
     const auto sweep = sweeps.lower_bound(begin);
     return sweep == sweeps.end() || !sweep->first.starts_with(begin);
+  });
+}
+
+// A full list has one entry for all further keys, which may stand for the record of an unordered removal.
+bool Partition::may_have_overtaken_values() const {
+  std::vector<MovedKey> keys;
+  foreign_moves_.list(keys);
+  return std::ranges::any_of(keys, [](const MovedKey& key) {
+    return key.hash == kHashOfUnorderedRemoval || key.hash == MovedKey::kAnyHash;
   });
 }
 

@@ -283,6 +283,19 @@ void KeptRows::note_sync(RegionId origin, PartitionId partition, SyncPath path, 
   has_news_ = true;
 }
 
+void KeptRows::forget_clocks(PartitionId partition, storage::Batch& batch) {
+  for (auto& [origin, repair] : repairs_) {
+    std::vector<crdt::DotSet>& clocks = repair.stored.clocks_before;
+    if (raw(partition) >= clocks.size() || clocks[raw(partition)].empty()) continue;
+    clocks[raw(partition)].clear();
+    has_news_ = true;
+  }
+  if (!has_news_) return;
+  // One batch may erase many partitions, and needs only the last list.
+  std::erase_if(batch.meta, [](const auto& entry) { return entry.key == kKeptRepairsKey; });
+  save_repairs(batch);
+}
+
 void KeptRows::date_repairs(uint64_t now_ms) {
   for (auto& [origin, repair] : repairs_)
     if (repair.since_ms == 0) repair.since_ms = now_ms;

@@ -39,6 +39,8 @@ class KeptRows {
   void note_repair(RegionId origin, uint64_t move_ms = 0);
   // `before` is the partition's version vector without the sync.
   void note_sync(RegionId origin, PartitionId partition, SyncPath path, const crdt::DotSet& before);
+  // A partition that has lost rows has no copies of them, so it may no longer supersede the copies of others.
+  void forget_clocks(PartitionId partition, storage::Batch& batch);
   void date_repairs(uint64_t now_ms);
   // Lets tidy() erase the repair's copies.
   void end_repair(RegionId origin);

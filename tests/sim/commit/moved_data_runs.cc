@@ -1,6 +1,7 @@
 #include "tests/sim/commit/moved_data_runs.h"
 
 #include <array>
+#include <optional>
 #include <set>
 
 #include "region/request/moved_data.h"
@@ -128,7 +129,7 @@ class MoveStage : public TwoPhaseStage {
   }
 
   // Does what the command for giving up a region does. Returns the number of pieces that the nodes had.
-  size_t write_back_moved_data() {
+  size_t write_back_moved_data(std::optional<uint32_t> through = {}) {
     const region::Request about_origin{.op = region::Op::moved_data, .value = "0"};
     std::vector<uint32_t> holders;
     std::vector<region::KeptRepair> repairs;
@@ -146,7 +147,7 @@ class MoveStage : public TwoPhaseStage {
           {}, region::encode_versioned(region::KeptRepair::kVersion, superseded_copies(repairs[i], repairs))};
       for (const Bytes& bytes : call(holders[i], std::move(first_page)).values) {
         const crdt::Piece piece = region::decode_piece(bytes).value();
-        call(holders[i], region::put_back_request({.piece = piece, .time_ms = 1}));
+        call(through.value_or(holders[i]), region::put_back_request({.piece = piece, .time_ms = 1}));
         ++pieces;
       }
       call(holders[i], {.op = region::Op::drop_moved_data, .value = "0"});
@@ -423,36 +424,101 @@ void region_lags_in_repair(uint64_t seed) {
 }
 
 // The second region writes the job, which the origin then moves on twice. The third region gets the removal
-// from the first list before the job itself, and passes that removal on by a sync.
-void removal_overtakes_value(uint64_t seed) {
+// from the first list before the job itself, and passes that removal on by a sync. Before or after that
+// removal, the third region gets the first list's partition by a sync from the origin.
+static void overtake_value(MoveStage& s, bool is_sync_first) {
   constexpr uint32_t kThird = 6;
-  WorldOptions options = MoveStage::move_options(seed, true, 3);
-  MoveStage s(options);
   const auto join_third = [&s](uint32_t first, uint32_t end) {
     for (uint32_t link = 3 * first; link < 3 * end; ++link) s.world.join(link / 3, kThird + link % 3);
   };
+  const auto connect_first_list = [&] {
+    join_third(0, 1);
+    s.run_ms(30'000);
+    for (uint32_t machine = kThird; machine < kThird + 3; ++machine) s.world.cut(0, machine);
+  };
+  const auto sync_first_list = [&] {
+    s.ask(0, s.move(s.lists[0], s.lists[1]));
+    replace_disk(s, 0);
+    connect_first_list();
+  };
   s.push(s.lists[0], MoveStage::kSecondJob);
   for (uint32_t link = 0; link < 3 * kThird; ++link) s.world.cut(link / 3, kThird + link % 3);
-  s.ask(0, s.move(s.lists[0], s.lists[1]));
-  replace_disk(s, 0);
-  join_third(0, 1);
-  s.run_ms(30'000);
-  for (uint32_t machine = kThird; machine < kThird + 3; ++machine) s.world.cut(0, machine);
+  if (is_sync_first) sync_first_list();
   s.ask(MoveStage::kSurvivor, "RPUSH " + s.lists[0] + " " + MoveStage::kFirstJob);
   s.run_ms(2'000);
   cut_regions(s);
-  s.ask(0, s.move(s.lists[0], s.lists[1]));
-  s.ask(0, "LMOVE " + s.lists[1] + " " + s.lists[2] + " RIGHT RIGHT");
+  for (const size_t from : {0U, 1U})
+    s.ask(0, "LMOVE " + s.lists[from] + " " + s.lists[from + 1] + " RIGHT RIGHT");
   replace_disk(s, 1);
   join_third(1, 2);
   s.run_ms(30'000);
-  join_third(0, 1);
-  s.run_ms(30'000);
+  connect_first_list();
+  if (!is_sync_first) sync_first_list();
   s.destroy_origin();
   join_third(MoveStage::kSurvivor, kThird);
   s.give_up_origin();  // With some seeds, no sync is needed, and the job stays in the second list.
+}
+
+void removal_overtakes_value(uint64_t seed) {
+  MoveStage s(seed, true, 3);
+  overtake_value(s, true);
   s.write_back_moved_data();
   s.expect_job(MoveStage::kFirstJob);
+}
+
+// The node that has got the origin's sync erases the partition, as it would after a change of the ring. Here,
+// the cause is a damaged row, and the node cannot fetch the partition again.
+void overtaken_partition_is_erased(uint64_t seed) {
+  MoveStage s(seed, true, 3);
+  overtake_value(s, false);
+  const Bytes probe = s.lists[0] + "probe";
+  constexpr uint32_t kDirect = 2 * MoveStage::kSurvivor;
+  for (int key = 0; s.world.disk(kDirect).row_keys().empty(); ++key) {
+    expect(key < 1'000, "the node makes no checkpoint");
+    s.set(kDirect, "filler" + std::to_string(key), Bytes(50'000, 'x'));
+  }
+  s.world.network().loses = [](uint32_t from, uint32_t, BytesView frame) {
+    return from == kDirect && testing::has(frame, region::MessageType::pull);
+  };
+  for (const Bytes& row : s.world.disk(kDirect).row_keys())
+    if (row.contains(probe)) s.world.disk(kDirect).damage_row(row);
+  region::Request read{.op = region::Op::get, .key = Key(probe)};
+  read.local = true;
+  s.world.request(kDirect, std::move(read), [](const region::Response*) {});
+  s.run_ms(10'000);
+  expect(!s.world.has_vote(kDirect), "the partition is not erased");
+  s.write_back_moved_data();
+  s.expect_job(MoveStage::kFirstJob);
+}
+
+// One survivor gets the first list's partition by a sync from the origin, and is then cut off. It still holds
+// the job when the other survivors lose that job to a later move.
+void witness_of_repair_lags(uint64_t seed) {
+  MoveStage s(seed);
+  s.push(s.lists[0], MoveStage::kSecondJob);
+  s.push(s.lists[0], MoveStage::kFirstJob);
+  const uint32_t witness = s.set(MoveStage::kSurvivor, s.lists[0] + "probe", "");
+  cut_regions(s);
+  s.ask(0, s.move(s.lists[0], s.lists[1]));
+  replace_disk(s, 0);
+  repair_partly(s, 1);
+  for (uint32_t machine = MoveStage::kSurvivor; machine < s.world.machines(); ++machine) {
+    s.world.cut(0, machine);
+    if (machine != witness) s.world.cut(witness, machine);
+  }
+  for (const size_t from : {0U, 1U})
+    s.ask(0, "LMOVE " + s.lists[from] + " " + s.lists[from + 1] + " RIGHT RIGHT");
+  replace_disk(s, 1);
+  for (const uint32_t origin : {1U, 0U}) {
+    for (uint32_t machine = MoveStage::kSurvivor; machine < s.world.machines(); ++machine)
+      if (machine != witness) s.world.join(origin, machine);
+    s.run_ms(30'000);
+  }
+  s.destroy_origin();
+  s.give_up_origin();
+  const uint32_t other = witness == MoveStage::kSurvivor ? witness + 1 : MoveStage::kSurvivor;
+  s.write_back_moved_data(other);
+  s.expect_job(MoveStage::kFirstJob, other);
 }
 
 // The move begins when a sync has been offered for the source's backlog, and before the sync is pulled.

@@ -20,6 +20,8 @@ void inner_move_precedes_repair(uint64_t seed);
 void replica_lags_in_repair(uint64_t seed);
 void region_lags_in_repair(uint64_t seed);
 void removal_overtakes_value(uint64_t seed);
+void overtaken_partition_is_erased(uint64_t seed);
+void witness_of_repair_lags(uint64_t seed);
 void move_follows_offer(uint64_t seed);
 void moves_wait_in_circle(uint64_t seed);
 void destination_is_uncommitted(uint64_t seed);

@@ -446,6 +446,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_two_phases
       {"two phases: lagging replica in a repair", replica_lags_in_repair},
       {"two phases: lagging region in a repair", region_lags_in_repair},
       {"two phases: overtaken value in a repair", removal_overtakes_value},
+      {"two phases: erased partition in a repair", overtaken_partition_is_erased},
+      {"two phases: lagging witness of a repair", witness_of_repair_lags},
       {"two phases: move after an offer", move_follows_offer},
       {"two phases: moves in a circle", moves_wait_in_circle},
       {"two phases: uncommitted destination", destination_is_uncommitted},
