@@ -275,9 +275,9 @@ void use_feed(Client& client) {
   check(!Feed::open(client, {.prefix = "other"}, position) && !Feed::open(client, options, position + "x"));
 }
 
-// The nodes decline the large value, and the key of another type.
+// The nodes decline the large value, and the key of another type. A long key is never shared.
 void use_shared_reads(Client& client, bool are_nodes_older = false) {
-  calls::Fields values{{"large", Bytes(5000, 'x')}};
+  calls::Fields values{{Bytes(1000, 'k'), "of a long key"}, {"large", Bytes(5000, 'x')}};
   for (int i = 0; i < 2100; ++i) values.emplace_back("shared:" + std::to_string(i), std::to_string(i));
   for (const auto& reply : client.mset(values)) done(reply);
   Words keys{"set", "absent"};
