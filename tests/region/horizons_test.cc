@@ -83,3 +83,17 @@ TEST_CASE("horizons: a node is out of its ring at either end of a round, fences 
   horizons.on_answer(RegionId{1}, {});
   CHECK((rig.term.horizon_at == rig.node.now.monotonic) == (!is_out_at_begin && !is_out_at_end));
 }
+
+TEST_CASE("horizons: a reset has lost an update, baselines do not wait for that update", "[region]") {
+  const Bytes row(crdt::partition_begin({}) + "row");
+  crdt::DotSet lost, fetched;
+  lost.insert({{NodeNumber{1}, 1, 1}, 1});
+  fetched.insert({{NodeNumber{2}, 1, 1}, 1});
+  region::OldBaselines waiting;
+  waiting.note(row, 1);
+  waiting.gather({}, lost);
+  waiting.gather({}, fetched);
+  CHECK(waiting.take({}, 1).empty());
+  waiting.note_horizon({}, fetched, fetched, fetched);
+  CHECK(waiting.take({}, 1).size() == 1);
+}

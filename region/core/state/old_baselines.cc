@@ -29,7 +29,13 @@ std::vector<PartitionId> OldBaselines::partitions() const {
 
 void OldBaselines::gather(PartitionId partition, const crdt::DotSet& clock) {
   const auto at = partitions_.find(partition);
-  if (at == partitions_.end() || !at->second.gathered.empty() || at->second.noted.empty()) return;
+  if (at == partitions_.end()) return;
+  // A reset of the partition can lose uncommitted updates, which no horizon will ever cover.
+  if (!clock.covers(at->second.seen)) {
+    at->second.noted.insert_range(at->second.noted.begin(), std::exchange(at->second.gathered, {}));
+    at->second.seen = {};
+  }
+  if (!at->second.gathered.empty() || at->second.noted.empty()) return;
   // Only a row's latest note counts. Each note of a busy queue's delete mark would otherwise renew itself.
   const std::vector<One> noted = std::exchange(at->second.noted, {});
   std::unordered_set<BytesView> rows(noted.size());
