@@ -24,8 +24,9 @@ bool Faults::change_ring(const PlannedFault& fault) {
   Prng dice(fault.amount);
   const topology::Revision& now = world_.revision();
   const auto apply = [&](const topology::Topology& file) {
-    // The only replica may have a damaged row, and nobody to fetch it from.
-    if (file.regions[fault.a].n == 1 && world_.options().regions == 1 && !latent_.empty()) return false;
+    // A damaged row of the only replica would count as the loss of all disks, which G1 does not cover.
+    const auto is_in_region = [&](const auto& one) { return world_.region_of(one.first) == fault.a; };
+    if (file.regions[fault.a].n == 1 && std::ranges::any_of(latent_, is_in_region)) return false;
     return world_.apply(file, dice.next());
   };
   if (world_.options().out_after > Duration{} && Prng(fault.amount ^ 0x6f7574).chance(1, 3)) {
