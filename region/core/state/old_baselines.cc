@@ -23,6 +23,7 @@ void OldBaselines::note(BytesView row_key, uint64_t which) {
 
 std::vector<PartitionId> OldBaselines::partitions() const {
   std::vector<PartitionId> out;
+  out.reserve(partitions_.size());
   for (const auto& [partition, there] : partitions_) out.push_back(partition);
   return out;
 }
