@@ -77,7 +77,8 @@ class BuildScripts(unittest.TestCase):
         parts = [names("--tier=full", "--long", "--part=" + part) for part in ("cluster", "other")]
         self.assertCountEqual(sum(parts, names("--suite=check")), {test["name"] for test in tests})
         self.expect(1, run(SOURCE / "tools/select_tests.py", self.build, "--name=node kill"), "cluster node kill")
-        everything = ["--suite=" + suite for suite in ("check", "cluster", "model", "sim", "client")]
+        everything = sorted({"--suite=" + suite.partition(":")[2] for test in tests for suite in test["suite"]
+                             if ":" in suite})
         self.assertCountEqual(names(*everything, rotates="1") + names("--resting"), names(*everything))
 
     def test_a_failed_configuration_leaves_no_option_behind(self) -> None:
