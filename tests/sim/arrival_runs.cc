@@ -84,6 +84,34 @@ void arrival_meets_other_type(uint64_t seed) {
                      {.op = region::Op::sadd, .args = {"member"}});
 }
 
+void large_arrivals_let_writes_pass(uint64_t seed) {
+  constexpr int kUpdates = 100, kMembersOfUpdate = 10;
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.network.local_delay = Duration::millis(10);
+  options.clears.merged_at_once_max = 4;
+  ReplicaStage s(options);
+  const auto each_link = [&s](auto change) {
+    for (uint32_t link = 0; link < 9; ++link)
+      (s.world.*change)(s.world.machine(0, link / 3), s.world.machine(1, link % 3), true);
+  };
+  each_link(&World::cut);
+  for (int member = 0; member < kUpdates * kMembersOfUpdate;) {
+    region::Request add = s.request(region::Op::sadd, "set");
+    while (add.args.size() < kMembersOfUpdate) add.args.push_back(std::to_string(member++));
+    s.call(s.world.machine(1, 0), std::move(add));
+  }
+  each_link(&World::join);
+  const Instant end = s.world.now() + Duration::seconds(20);
+  for (int64_t members = 0; members < kUpdates * kMembersOfUpdate;) {
+    const Instant began = s.world.now();
+    expect(began < end, "the large updates do not arrive");
+    s.set(s.x, "key", "new");
+    members = s.call(s.x, s.request(region::Op::scard, "set")).number;
+    expect(s.world.now() - began < Duration::seconds(1), "a request waits for the other region's backlog");
+  }
+  s.converge();
+}
+
 void coordinators_match(uint64_t seed) {
   Stage s(equal_regions(seed));
   s.world.run_for(Duration::seconds(3));

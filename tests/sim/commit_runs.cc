@@ -522,6 +522,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: pending field", [](uint64_t seed) { pending_write_meets_arrival(seed, region::Op::hset); }},
       {"commit: pending string", [](uint64_t seed) { pending_write_meets_arrival(seed, region::Op::set); }},
       {"commit: arrival, fast path", arrival_takes_fast_path},
+      {"commit: arrival, large updates", large_arrivals_let_writes_pass},
       {"commit: arrival, sibling", arrival_meets_sibling},
       {"commit: arrival, other type", arrival_meets_other_type},
       {"commit: matching coordinators", coordinators_match},

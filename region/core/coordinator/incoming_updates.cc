@@ -22,7 +22,10 @@ Merged IncomingUpdates::commit(Update&& update) {
     note_uses(term_.partition, update);
   const Merged merged = committer_.commit(update);
   if (merged == Merged::merged && !update.entry.pending()) {
-    arrivals_.add(term_.now(), update.dot, update.entry.delta.size());
+    const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
+    const bool is_stepped = delta != nullptr && (*delta)->rows() > term_.node.clears.merged_at_once_max &&
+                            !canary("stepped_arrivals_pile_up");
+    arrivals_.add(term_.now(), update.dot, update.entry.delta.size(), is_stepped);
     term_.work.disk_shares.spend(term_.node, DiskShares::Use::stream, update.entry.delta.size());
   }
   return merged;
