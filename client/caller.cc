@@ -8,7 +8,7 @@
 
 namespace atolldb::client {
 
-Caller::Awaited::Awaited() { Loop::expect_blocking(); }
+Caller::Awaited::Awaited() { Loop::expect_blocking(true); }
 
 // The waiting thread may have destroyed the object before the system call, which uses only its address.
 void Caller::Awaited::end() {

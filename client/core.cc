@@ -3,6 +3,7 @@
 #include "client/core.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "crdt/base/ensure.h"
@@ -41,6 +42,17 @@ Routes::Ask whom_to_ask(const region::Request& request) {
   if (request.local) return Routes::Ask::replicas;
   const bool spreads = request.r == 1 && region::reads_key(request.op) && request.token.empty();
   return spreads ? Routes::Ask::replicas_in_turn : Routes::Ask::all;
+}
+
+bool may_use_barrier(const region::Request& request) {
+  return region::reads_key(request.op) && region::info_of(request.op).site == region::OpSite::value &&
+         !region::has_trait(request.op, region::op_table::kShowsSiblings | region::op_table::kReadsTime) &&
+         request.r == 0 && request.w == 0 && request.token.empty() && !request.local;
+}
+
+// With other quorums, a follower would forward the read, or answer from rows that lack the latest write.
+bool has_barriers(const topology::Region& region) {
+  return region.r == 2 && region.r + region.w > region.n && !region.stretched;
 }
 
 // Names the target's node or region if the topology does not have it. Otherwise, returns an empty string.
@@ -106,6 +118,8 @@ void Core::release(uint32_t index) {
   slot.state = State::unused;
   slot.timer = 0;
   if (std::exchange(slot.question, false)) --questions_;
+  if (std::exchange(slot.is_open_write, false)) --open_writes_;
+  slot.suits_follower = false;
   slot.callback = nullptr;
   slot.request = {};
   slot.last_error.clear();
@@ -140,7 +154,8 @@ void Core::prepare(Instant now, Slot& slot, region::Request&& request, const Tar
   slot.partition = topology_->placement.place(slot.request.key).partition;
 }
 
-bool Core::submit(Instant now, region::Request&& request, const Target& target, Callback&& callback) {
+bool Core::submit(Instant now, region::Request&& request, const Target& target, Callback&& callback,
+                  bool is_alone) {
   if (in_flight() >= config_.in_flight_max) return false;
   now_ = now;
   if (const std::string unknown = find_unknown(*topology_, target); !unknown.empty()) {
@@ -152,6 +167,9 @@ bool Core::submit(Instant now, region::Request&& request, const Target& target, 
   Slot& slot = slots_[index];
   prepare(now, slot, std::move(request), target);
   slot.callback = std::move(callback);
+  slot.suits_follower = is_alone && open_writes_ == 0 && !target.node && may_use_barrier(slot.request);
+  slot.is_open_write = !is_alone && !region::is_read(slot.request.op) && !region::awaits_news(slot.request);
+  if (slot.is_open_write) ++open_writes_;
   if (target.elsewhere) regions_.begin_polls();
   if (region::encoded_bytes_max(slot.request) + kFrameSlackBytes > region::kClientFrameBytesMax ||
       slot.request.args.size() > region::kClientFrameItemsMax) {
@@ -179,6 +197,15 @@ void Core::prefer_site() {
   if (!config_.any_region && end != order_.begin()) order_.erase(end, order_.end());
 }
 
+// Requests in one frame share their system calls, and the follower's barrier. The order begins with the
+// replicas.
+void Core::prefer_waiting_frame(RegionId region, uint32_t lane) {
+  const auto replicas = order_ | std::views::take(topology_->region(region).n);
+  const auto at = std::ranges::find_if(
+      replicas, [&](NodeNumber node) { return links_[first_link_of(node) + lane].ready; });
+  if (at != replicas.end()) std::rotate(replicas.begin(), at, at + 1);
+}
+
 // Picks the link for the next attempt in the order of Routes. Skips nodes that failed in this round or cannot
 // be connected to now. Nodes that left an attempt unanswered, or that lack a quorum, come last.
 std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane) {
@@ -188,6 +215,9 @@ std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane)
     order_ = topology_->region(slot.region).nodes;
   else
     routes_.order(slot.region, slot.partition, whom_to_ask(slot.request), order_);
+  if (slot.suits_follower && slot.tries == 0 && now >= asks_followers_from_ &&
+      has_barriers(topology_->region(slot.region)))
+    prefer_waiting_frame(slot.region, lane);
   if (!config_.site.empty()) prefer_site();
   std::optional<uint32_t> second_best;
   for (const NodeNumber node : order_) {

@@ -24,6 +24,9 @@
 //   begin new ones.
 // - Reads that take longer than nearly all others: a second time, elsewhere in the region (hedges.h).
 //
+// A request goes to its partition's coordinator. The exception is a read whose thread waits for nothing else:
+// it joins a frame that is about to leave for another replica, which reads behind a barrier (rule 73).
+//
 // A node that is silent while it owes answers is asked for a sign of life; one that gives none within the
 // same time again is left, long before the system notices that a machine is gone. A connection that stays
 // silent is replaced by a new one, until the node is heard again. With any_region, the core also probes the
@@ -102,9 +105,9 @@ class Core {
 
   // ---- inputs
   // Every request that is taken is completed exactly once. False: in_flight_max are under way, nothing was
-  // taken.
-  [[nodiscard]] bool submit(Instant now, region::Request&& request, const Target& target,
-                            Callback&& callback);
+  // taken. With `is_alone`, the sending thread makes no further request until this one is completed.
+  [[nodiscard]] bool submit(Instant now, region::Request&& request, const Target& target, Callback&& callback,
+                            bool is_alone = false);
   void handle_response(Instant now, LinkId link, region::Response&& response);
   // A large frame is crossing the link, in either direction: the node is not silent, and answers behind it
   // are not late.
@@ -151,6 +154,8 @@ class Core {
     bool maybe_happened = false;  // an attempt left whose fate is open
     bool question = false;        // This is the core's own trial read of a region.
     bool may_hedge = false;       // its timer is not the attempt's end but a hedge's begin
+    bool suits_follower = false;  // This is a plain read that no later request of its thread can overtake.
+    bool is_open_write = false;   // The slot counts in open_writes_.
     uint8_t behinds = 0;          // in a row
     uint32_t link = 0;            // queued, sent
     uint32_t tries = 0;           // attempts that left
@@ -222,6 +227,7 @@ class Core {
   std::string describe(NodeNumber node) const;
 
   void prefer_site();
+  void prefer_waiting_frame(RegionId region, uint32_t lane);
   std::optional<uint32_t> pick(Instant now, const Slot& slot, uint32_t lane);
   void route(Instant now, uint32_t index);
   void end_round(Instant now, uint32_t index);
@@ -308,6 +314,8 @@ class Core {
   Instant now_;                             // of the last input
   Instant watch_next_ = Instant::never();   // not after the first watch_due of all links
   Instant redirect_at_ = Instant::never();  // This is set while writes remain in a region that was left.
+  size_t open_writes_ = 0;                  // A read of the same thread may follow these writes.
+  Instant asks_followers_from_{INT64_MIN};
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_;
   std::vector<NodeNumber> nodes_;  // in the order in which they became known

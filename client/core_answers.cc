@@ -17,6 +17,8 @@ using region::Response;
 
 constexpr uint32_t kBehindsAtOnce = 3;  // retries without backoff; more in a row suggest no coordinator
 constexpr Duration kAvoid = Duration::millis(2'000);
+// A follower forwards reads if its version is old, its pages are cold, or the keys are being written.
+constexpr Duration kPauseAfterForwardedRead = Duration::millis(100);
 
 // Gives the region the id that it has in the client's topology, where departed regions keep their names.
 void renumber_behind(const topology::Topology& known, Response& response) {
@@ -53,6 +55,8 @@ void Core::fail(uint32_t index, Errc code, std::string message) {
 
 std::string Core::last_words(const Slot& slot) const {
   if (!slot.last_error.empty()) return slot.last_error;
+  if (slot.target.node && topology_->find(*slot.target.node) != nullptr)
+    return describe(*slot.target.node) + ": not connected";
   if (!config_.site.empty()) return "no node of site " + config_.site + " answers";
   return "no node of region " + topology_->region(slot.region).name + " answers";
 }
@@ -110,6 +114,8 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
     // Only the last attempt's response completes a retried plain write. Otherwise, an attempt that is still
     // in flight could overwrite the caller's next write.
     if (!last && !region::is_read(slot.request.op) && !slot.request.id) return;
+    if (slot.suits_follower && response.coordinator != node_of(link) && response.stamp_ms != 0)
+      asks_followers_from_ = now + kPauseAfterForwardedRead;
     measure(now, slot);
     return complete(index, std::move(response));
   }

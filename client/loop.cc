@@ -124,13 +124,15 @@ bool Loop::send(region::Request&& request, const Target& target, Callback&& call
     in_flight_.fetch_sub(1);
     return false;
   }
+  const bool is_alone = take_is_alone();
   if (!is_driver()) {
-    if (!try_to_drive_or_enqueue(request, target, callback)) return true;
+    if (!try_to_drive_or_enqueue(request, target, callback, is_alone)) return true;
     now_ = monotonic_now();
   } else if (on_thread()) {
     has_sent_as_driver_ = true;
   }
-  ensure(core_.submit(now_, std::move(request), target, std::move(callback)), "the core counts otherwise");
+  ensure(core_.submit(now_, std::move(request), target, std::move(callback), is_alone),
+         "the core counts otherwise");
   return true;
 }
 
@@ -167,7 +169,7 @@ void Loop::take_inbox() {
   }
   if (!round_trips.empty()) core_.set_round_trips(now_, round_trips);
   for (Submission& one : taken_)
-    ensure(core_.submit(now_, std::move(one.request), one.target, std::move(one.callback)),
+    ensure(core_.submit(now_, std::move(one.request), one.target, std::move(one.callback), one.is_alone),
            "the core counts otherwise");
   taken_.clear();
 }

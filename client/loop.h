@@ -37,8 +37,8 @@ class Loop final : private Links::Handler {
 
   [[nodiscard]] bool send(region::Request&& request, const Target& target, Callback&& callback);
   // Announces that this thread will block until the requests that it sends next have completed. The thread
-  // has to call drive_until() before it blocks.
-  static void expect_blocking();
+  // has to call drive_until() before it blocks. With `is_alone`, it sends only one request.
+  static void expect_blocking(bool is_alone = false);
   // Drives a loop until `is_done` returns true, if this thread has become its driver. It may return earlier.
   static void drive_until(const std::function<bool()>& is_done);
   void set_round_trips(RoundTrips round_trips);
@@ -61,6 +61,7 @@ class Loop final : private Links::Handler {
     region::Request request;
     Target target;
     Callback callback;
+    bool is_alone = false;
   };
 
   enum class Driver : uint8_t { thread, caller, nobody };
@@ -80,7 +81,9 @@ class Loop final : private Links::Handler {
   }
   bool is_driver() const { return driving_.load(std::memory_order_relaxed) == std::this_thread::get_id(); }
   // -- loop_callers.cc
-  bool try_to_drive_or_enqueue(region::Request& request, const Target& target, Callback& callback);
+  static bool take_is_alone();
+  bool try_to_drive_or_enqueue(region::Request& request, const Target& target, Callback& callback,
+                               bool is_alone);
   bool try_to_leave_for_caller();
   void park();
   void drive_as_caller(const std::function<bool()>& is_done) noexcept;

@@ -15,24 +15,29 @@ namespace {
 constexpr std::chrono::milliseconds kParkedFor{5};
 constexpr Duration kDrivenForMax = Duration::millis(20);
 
-thread_local bool will_block = false, is_calling_back = false;
+thread_local bool will_block = false, sends_alone = false, is_calling_back = false;
 thread_local Loop* driven_loop = nullptr;
 
 }  // namespace
 
-void Loop::expect_blocking() {
+void Loop::expect_blocking(bool is_alone) {
   ensure(!is_calling_back, "a blocking call from a callback would wait for itself");
   will_block = true;
+  sends_alone = is_alone;
 }
 
+bool Loop::take_is_alone() { return std::exchange(sends_alone, false); }
+
 void Loop::drive_until(const std::function<bool()>& is_done) {
+  sends_alone = false;
   if (driven_loop != nullptr) driven_loop->drive_as_caller(is_done);
   driven_loop = nullptr;
   will_block = false;
 }
 
 // Returns true if this thread has become the driver. Otherwise the request is in the inbox.
-bool Loop::try_to_drive_or_enqueue(region::Request& request, const Target& target, Callback& callback) {
+bool Loop::try_to_drive_or_enqueue(region::Request& request, const Target& target, Callback& callback,
+                                   bool is_alone) {
   const std::thread::id self = std::this_thread::get_id();
   std::unique_lock lock(mutex_);
   is_lone_caller_ = std::exchange(last_sender_, self) == self;
@@ -44,7 +49,7 @@ bool Loop::try_to_drive_or_enqueue(region::Request& request, const Target& targe
     driven_loop = this;
     return true;
   }
-  inbox_.push_back({std::move(request), target, std::move(callback)});
+  inbox_.push_back({std::move(request), target, std::move(callback), is_alone});
   const bool is_parked = driver_ == Driver::nobody;
   lock.unlock();
   if (is_parked)

@@ -81,7 +81,8 @@ class Subscription::State {
       gap_ = parsed.error().message;
       return parsed;
     }
-    if (response.found) gap_ = "a link between two nodes was interrupted";
+    // The failure of the previous node is the better explanation, and often also interrupts a link.
+    if (response.found && !gap_) gap_ = "a link between two nodes was interrupted";
     if (is_confirmed()) report_gap();
     return ok();
   }

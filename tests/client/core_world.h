@@ -46,14 +46,21 @@ struct World {
     Request request;
   };
 
-  void submit(Request request, Target target = {}) {
+  void submit(Request request, Target target = {}, bool is_alone = false) {
+    enqueue(std::move(request), target, is_alone);
+    settle();
+  }
+  // The request leaves with the next settle().
+  void enqueue(Request request, Target target = {}, bool is_alone = false) {
     const size_t mine = answers.size();
     answers.emplace_back();
-    REQUIRE(core.submit(now, std::move(request), target, [this, mine](Response&& response) {
-      REQUIRE_FALSE(answers[mine].has_value());
-      answers[mine] = std::move(response);
-    }));
-    settle();
+    REQUIRE(core.submit(
+        now, std::move(request), target,
+        [this, mine](Response&& response) {
+          REQUIRE_FALSE(answers[mine].has_value());
+          answers[mine] = std::move(response);
+        },
+        is_alone));
   }
   void settle() {
     for (bool more = true; more;) {

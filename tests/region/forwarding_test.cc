@@ -45,9 +45,24 @@ struct ForwardingRegion : testing::World {
 
 TEST_CASE("forwarded read: from a replica, it needs no round of confirmations", "[region]") {
   ForwardingRegion world;
-  CHECK(world.confirmations_of_get(world.replica, 0) == 0);
+  CHECK(world.confirmations_of_get(world.replica, 2) == 0);
   CHECK(world.confirmations_of_get(world.coordinator, 0) == 1);
   CHECK(world.confirmations_of_get(world.replica, 3) == 2);  // One promise is not enough for R = 3.
+}
+
+TEST_CASE("forwarded read: a library's plain read, the follower answers behind a barrier", "[region]") {
+  ForwardingRegion world;
+  const Epoch epoch = world.set(world.coordinator, "key", "new value").epoch;
+  world.run_for(Duration::millis(500));
+  world.loses = [](NodeNumber, NodeNumber, BytesView frame) {
+    CHECK_FALSE(frame.contains("new value"));
+    return false;
+  };
+  const region::Response response = world.call(world.replica, {.op = region::Op::get, .key = "key"});
+  CHECK(response.value == "new value");
+  CHECK(response.coordinator == world.coordinator);
+  CHECK(response.epoch == epoch);
+  CHECK(response.stamp_ms == 0);
 }
 
 TEST_CASE("forwarded write: a large value, it does not travel back to its sender", "[region]") {

@@ -237,7 +237,8 @@ TEST_CASE("maps: an increment of a field whose answer was lost, counted once", "
   World world(options);
   start(world);
   const NodeNumber here = world.node(0, 0);
-  const Response first = call(world, here, Op::hget, "m", {"n"});
+  // With an explicit quorum, the coordinator answers, and tells its time.
+  const Response first = world.call(here, {.op = Op::hget, .key = "m", .args = {"n"}, .r = 2});
   region::Request request;
   request.op = Op::hadd;
   request.key = "m";

@@ -485,11 +485,12 @@ void fill_gaps_with_all_promises(uint64_t seed) {
 // -- rule 37
 
 // x is deposed without learning of it. Neither the promise that came with an earlier read, nor a forwarding
-// replica that has promised x's successor, may confirm x's epoch.
+// replica that has promised x's successor, may confirm x's epoch. Reads with an explicit quorum use no
+// barrier.
 void read_at_a_deposed_coordinator(uint64_t seed) {
   OnePartition s(seed, 3);
   const auto shows_old = [&](uint32_t machine) {
-    const region::Response read = s.ask(machine, weak_request(region::Op::get, "key", 0, 0));
+    const region::Response read = s.ask(machine, weak_request(region::Op::get, "key", 2, 0));
     return read.outcome == region::Outcome::done && read.value == "old";
   };
   expect(s.put(s.x, "key", "old", 3) && shows_old(s.y) && shows_old(s.z), "a forwarded read fails");

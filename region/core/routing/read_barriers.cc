@@ -22,9 +22,8 @@ constexpr Duration kPauseAfterColdKey = Duration::seconds(1);
 constexpr size_t kJobsOfBarrierMax = 128, kKeysOfBarrierMax = 4096, kBarrierReplyBytesMax = 1U << 20;
 constexpr size_t kSentBarriersMax = 64, kSpareBarriersMax = 4;
 
-// The C++ library is left out, because it learns the coordinator and its epoch from the replies.
 bool suits_barrier(const Request& request) {
-  return request.by_user && reads_key(request.op) && info_of(request.op).site == OpSite::value &&
+  return reads_key(request.op) && info_of(request.op).site == OpSite::value &&
          !has_trait(request.op, op_table::kShowsSiblings | op_table::kReadsTime) &&
          !reads_snapshot(request) && !request.forwarded && request.r == 0 && request.w == 0 &&
          request.seen.empty() && !request.id && !request.needs_quorum && !request.passes_holds &&
@@ -114,7 +113,8 @@ void ReadBarriers::list(Barrier& barrier, PartitionId partition) {
 }
 
 bool ReadBarriers::try_add(Job& job) {
-  const NodeNumber node = suits_barrier(job.request) ? choose_node(job.partition) : NodeNumber{};
+  if (job.to.is_of_settler || !suits_barrier(job.request)) return false;
+  const NodeNumber node = choose_node(job.partition);
   if (node == NodeNumber{} || !suits(job.partition, job.request.key)) return false;
   // The coordinator has to know of such a read before the DEL that may follow (rule 107).
   if (may_list_tag_set(node_.topology, job.request) && !canary("follower_lists_tag_set")) return false;
@@ -297,7 +297,8 @@ Response ReadBarriers::read(PartitionId partition, KeyView key, Bytes& memory) {
                        [&](crdt::Replica& data) { return read_string(data, key, &memory); });
 }
 
-// The response names the node for which the read has waited, so that the slow log does, too.
+// The response names the node for which the read has waited, so that the slow log does, too. It has no
+// time for request ids, by which the C++ library tells it from the response to a forwarded read.
 bool ReadBarriers::try_answer(const Job& job, NodeNumber coordinator) {
   if (work_.out.bytes() >= kBarrierReplyBytesMax && job.to.load.kind != LoadTicket::Kind::large_read)
     return false;
@@ -306,6 +307,7 @@ bool ReadBarriers::try_answer(const Job& job, NodeNumber coordinator) {
   if (response.outcome != Outcome::done) return false;
   if (!job.request.session) response.seen = 0;
   response.node = response.coordinator = coordinator;
+  response.epoch = partitions_.peek(job.partition)->promised();
   work_.out.reply(job.to, std::move(response));
   return true;
 }
