@@ -71,7 +71,8 @@ Core::Core(const CoreConfig& config, const topology::Topology& topology)
       routes_(topology),
       dice_(config.seed),
       hedges_(topology.regions.size()),
-      regions_(topology, config.regions, config.any_region) {
+      regions_(topology, config.regions, config.any_region),
+      open_writes_(topology.placement.partitions) {
   ensure(config.in_flight_max <= kSlotsMax, "in_flight_max does not fit a correlation number");
   ensure(config.connections_per_node > 0, "a client needs a connection");
   sign_.op = region::Op::ping;
@@ -118,7 +119,7 @@ void Core::release(uint32_t index) {
   slot.state = State::unused;
   slot.timer = 0;
   if (std::exchange(slot.question, false)) --questions_;
-  if (std::exchange(slot.is_open_write, false)) --open_writes_;
+  if (std::exchange(slot.is_open_write, false)) --open_writes_[raw(slot.partition)];
   slot.suits_follower = false;
   slot.callback = nullptr;
   slot.request = {};
@@ -167,9 +168,10 @@ bool Core::submit(Instant now, region::Request&& request, const Target& target, 
   Slot& slot = slots_[index];
   prepare(now, slot, std::move(request), target);
   slot.callback = std::move(callback);
-  slot.suits_follower = is_alone && open_writes_ == 0 && !target.node && may_use_barrier(slot.request);
+  slot.suits_follower =
+      is_alone && open_writes_[raw(slot.partition)] == 0 && !target.node && may_use_barrier(slot.request);
   slot.is_open_write = !is_alone && !region::is_read(slot.request.op) && !region::awaits_news(slot.request);
-  if (slot.is_open_write) ++open_writes_;
+  if (slot.is_open_write) ++open_writes_[raw(slot.partition)];
   if (target.elsewhere) regions_.begin_polls();
   if (region::encoded_bytes_max(slot.request) + kFrameSlackBytes > region::kClientFrameBytesMax ||
       slot.request.args.size() > region::kClientFrameItemsMax) {

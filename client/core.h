@@ -314,7 +314,8 @@ class Core {
   Instant now_;                             // of the last input
   Instant watch_next_ = Instant::never();   // not after the first watch_due of all links
   Instant redirect_at_ = Instant::never();  // This is set while writes remain in a region that was left.
-  size_t open_writes_ = 0;                  // A read of the same thread may follow these writes.
+  // For each partition, so many writes are in flight that a read of the same thread may follow.
+  std::vector<uint32_t> open_writes_;
   Instant asks_followers_from_{INT64_MIN};
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_;

@@ -97,14 +97,15 @@ void Core::measure(Instant now, const Slot& slot) {
   if (is_hedged(slot.request.op) && !slot.question) hedges_.record(slot.region, now - slot.started);
 }
 
-// Whichever of the two attempts is answered first completes the read.
+// Whichever of the two attempts is answered first completes the read. At another node, the read could
+// overtake a write that its thread has sent before.
 void Core::hedge(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   slot.may_hedge = false;
   const uint64_t tried = slot.tried;
   mark_tried(slot, node_of(LinkId{slot.link}));
   const auto link = pick(now, slot, index % config_.connections_per_node);
-  if (link && !links_[*link].silent && hedges_.spend()) {
+  if (link && !links_[*link].silent && open_writes_[raw(slot.partition)] == 0 && hedges_.spend()) {
     ++hedged_;
     return enqueue(now, index, *link);
   }

@@ -206,6 +206,15 @@ TEST_CASE("client core: writes, reads at one node and too little known, never he
   CHECK(w.core.hedges() == 0);
 }
 
+TEST_CASE("client core: a read behind an asynchronous write, not hedged past the write", "[client]") {
+  World w;
+  usual(w, 128, Duration::millis(5));
+  w.submit(set());
+  w.submit(get());
+  w.pass(Duration::millis(100));
+  CHECK(w.core.hedges() == 0);
+}
+
 TEST_CASE("client core: a region that is slow as a whole, one read in twenty is hedged", "[client]") {
   World w;
   usual(w, 512, Duration::millis(2));
