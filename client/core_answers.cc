@@ -72,7 +72,12 @@ void Core::expire(uint32_t index) {
   std::string message = slot.tries == 0
                             ? "the request timed out before it could be sent to any node"
                             : "the request timed out after " + std::to_string(slot.tries) + " attempts";
-  if (!slot.last_error.empty()) message += "; " + slot.last_error;
+  if (!slot.last_error.empty())
+    message += "; " + slot.last_error;
+  else if (slot.state == State::sent)
+    message += "; " + describe(node_of(LinkId{slot.link})) + ": no answer in time";
+  else if (slot.target.node)
+    message += "; " + last_words(slot);
   fail(index, rejections_only ? slot.last_code : Errc::timeout, std::move(message));
 }
 

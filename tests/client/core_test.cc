@@ -89,6 +89,15 @@ TEST_CASE("client core: the target's link has just been lost, the error names th
   CHECK(w.last().message.starts_with("eu-2 ("));
 }
 
+TEST_CASE("client core: the only attempt gets no answer, the error names its node", "[client]") {
+  World w;
+  Request read = get();
+  read.deadline_ms = 50;
+  w.submit(read, {.node = NodeNumber{2}});
+  w.pass(Duration::millis(50));
+  CHECK(w.last().message.starts_with("the request timed out after 1 attempts; eu-2 ("));
+}
+
 TEST_CASE("client core: a read among the writes of its thread, it keeps its place", "[client]") {
   ReadingWorld w;
   CHECK(w.read_beside_frame(get(), false).node == kFirst.node);

@@ -90,6 +90,7 @@ TEST_CASE(
     region::Request request;
     request.op = Op::get;
     request.key = "k";
+    request.r = 2;  // With an explicit quorum, the read is forwarded instead of using a barrier.
     return world.send(at, std::move(request), "rconnec");
   };
   world.unsent(coordinator, slow, 16 * kMiB);
