@@ -109,7 +109,8 @@ void small_messages_pass_large_reply(uint64_t seed) {
   s.world.run_for(Duration::seconds(1));
   s.world.slow_down(holder, reader, kLaneRate);
   Bytes read;
-  s.world.request(reader, ReplicaStage::request(region::Op::get, "large"),
+  // With an explicit quorum, the read is forwarded instead of using a barrier.
+  s.world.request(reader, {.op = region::Op::get, .key = "large", .r = 2, .deadline_ms = 10'000},
                   [&](const region::Response* reply) {
                     if (reply != nullptr) read = reply->value;
                   });
