@@ -85,21 +85,32 @@ void arrival_meets_other_type(uint64_t seed) {
 }
 
 void large_arrivals_let_writes_pass(uint64_t seed) {
-  constexpr int kUpdates = 100, kMembersOfUpdate = 10;
+  constexpr int64_t kUpdates = 200, kMembersOfUpdate = 10;
   WorldOptions options = ReplicaStage::options(seed, 2);
   options.network.local_delay = Duration::millis(10);
   options.clears.merged_at_once_max = 4;
+  options.clears.merged_a_step = 2;
+  options.by_slots = true;  // Followers then merge the updates in their order (rule 48).
   ReplicaStage s(options);
   const auto each_link = [&s](auto change) {
     for (uint32_t link = 0; link < 9; ++link)
       (s.world.*change)(s.world.machine(0, link / 3), s.world.machine(1, link % 3), true);
   };
   each_link(&World::cut);
-  for (int member = 0; member < kUpdates * kMembersOfUpdate;) {
+  for (int64_t member = 0; member < kUpdates * kMembersOfUpdate;) {
     region::Request add = s.request(region::Op::sadd, "set");
-    while (add.args.size() < kMembersOfUpdate) add.args.push_back(std::to_string(member++));
+    while (std::ssize(add.args) < kMembersOfUpdate) add.args.push_back("member " + std::to_string(member++));
     s.call(s.world.machine(1, 0), std::move(add));
   }
+  // The followers are busy for a moment, and then find many updates at once.
+  bool has_paused = false;
+  s.world.network().on_send = [&](Instant now, uint32_t from, uint32_t to, BytesView frame) {
+    if (from != s.x || to != s.y || !frame.contains("member") || std::exchange(has_paused, true)) return;
+    for (const uint32_t follower : {s.y, s.z}) {
+      s.world.at(now, [&s, follower] { s.world.pause(follower); });
+      s.world.at(now + Duration::millis(200), [&s, follower] { s.world.resume(follower); });
+    }
+  };
   each_link(&World::join);
   const Instant end = s.world.now() + Duration::seconds(20);
   for (int64_t members = 0; members < kUpdates * kMembersOfUpdate;) {
@@ -107,8 +118,9 @@ void large_arrivals_let_writes_pass(uint64_t seed) {
     expect(began < end, "the large updates do not arrive");
     s.set(s.x, "key", "new");
     members = s.call(s.x, s.request(region::Op::scard, "set")).number;
-    expect(s.world.now() - began < Duration::seconds(1), "a request waits for the other region's backlog");
+    expect(s.world.now() - began < Duration::millis(700), "a request waits for the other region's backlog");
   }
+  expect(has_paused, "the updates do not reach the followers in a stream");
   s.converge();
 }
 
