@@ -336,11 +336,13 @@ void link_is_full_of_replies(uint64_t seed) {
   OverloadStage s(seed);
   s.set(s.x, "large", Bytes(OverloadStage::kValueBytes, 'v'));
   s.world.unsent_news(s.x, s.y, 16U << 20);
-  region::Request hasty = ReplicaStage::request(Op::get, "large");
+  // With an explicit quorum, the reads are forwarded instead of using a barrier.
+  region::Request hasty = ReplicaStage::request(Op::get, "large"),
+                  small = ReplicaStage::request(Op::get, "key");
+  hasty.r = small.r = 2;
   const auto large = s.start(s.y, hasty),
              write = s.start(s.y, ReplicaStage::request(Op::set, "large", "new"));
-  expect(s.is_done(s.start(s.y, ReplicaStage::request(Op::get, "key"))),
-         "a small read waits for large replies");
+  expect(s.is_done(s.start(s.y, small)), "a small read waits for large replies");
   expect(!s.is_done(large) && !s.is_done(write), "a large read does not wait, or is overtaken on its key");
   s.world.unsent_news(s.x, s.y, 0);
   s.world.run_for(Duration::millis(20));
