@@ -186,13 +186,14 @@ class Crossed(TwoRegions):
         expected, folder = content(self.cluster), self.back_up("large")
         exported = self.atoll(self.cluster, "export", "--from", folder)[0]
         self.assertIn(b'"key":"mixed","state":"hidden","items":[{"value":"hidden"', exported)
-        for words, feed in ((["restore", folder], b""), (["import", "-"], exported)):
+        # Only a restore writes the hidden list back, and with it the conflict of the two types.
+        for words, feed, of_types in ((["restore", folder], b"", {"mixed": ""}), (["import", "-"], exported, {})):
             self.eu(("DEL", "mixed"), ("LTRIM", "list", 5, -5), ("RPUSH", "list", "new"),
                     ("ZADD", "zset", 7, 1, 7, "new"))
             self.result(self.cluster, *words, "--replace", "--yes", "--region", "eu", feed=feed)
             self.assert_same(content(self.cluster, "us-1"), expected)
             self.assertEqual({key: one["value"] for key, one in self.conflicts("--open").items()},
-                             {"zset": "1", "list": "1"})
+                             {"zset": "1", "list": "1", **of_types})
 
     def test_keys_expire_in_their_database_in_every_region(self):
         both = [("ZADD", "z", 1, "m"), ("RPUSH", "l", "a")]
