@@ -1,5 +1,6 @@
 client_test = executable('client_test',
-  'client_test.cc', 'core_faults_test.cc', 'core_links_test.cc', 'core_receipts_test.cc', 'core_regions_test.cc', 'core_sessions_test.cc', 'core_test.cc',
+  'client_test.cc', 'core_faults_test.cc', 'core_links_test.cc', 'core_receipts_test.cc', 'core_regions_test.cc', 'core_replicas_test.cc',
+  'core_sessions_test.cc', 'core_test.cc',
   'histogram_test.cc', 'learned_topology_test.cc', 'links_test.cc', 'ranking_test.cc', 'request_codec_test.cc', 'session_test.cc',
   '../wan/name_server.cc',
   dependencies: [pch['base'], client_dep, request_dep, zmq_dep, catch_optimized_dep],
@@ -7,7 +8,7 @@ client_test = executable('client_test',
   override_options: batch_options)
 foreach name, files : {
   'request_codec': '[#request_codec_test]',
-  'core': '[#core_test],[#learned_topology_test],[#core_faults_test],[#core_links_test],[#core_receipts_test],[#core_regions_test],[#core_sessions_test]',
+  'core': '[#core_test],[#learned_topology_test],[#core_faults_test],[#core_links_test],[#core_receipts_test],[#core_regions_test],[#core_replicas_test],[#core_sessions_test]',
   'ranking': '[#ranking_test]',
   'histogram': '[#histogram_test]',
   'library': '[#client_test],[#links_test]',
